@@ -14,7 +14,7 @@ const ISOLATED_TESTS = [
   'src/store/local/delete.test.ts',
   'src/archive/zstd/frames-contexts.test.ts',
   'src/cli/output/terminal.test.ts',
-  'src/util/net/ca-certificates.test.ts',
+  'src/util/net/certificates.test.ts',
 ];
 /** These unit tests are simulations, or take as long as one. `npm run test:slow` runs them. */
 const LONG_TESTS = [

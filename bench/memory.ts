@@ -1,6 +1,6 @@
 /** Measures the memory of a process together with its descendants. Shared pages, such as those of the binary, count once. */
 import { readFileSync } from 'node:fs';
-import { orUndefined } from '../src/util/fallback.ts';
+import { orUndefined } from '../src/util/values.ts';
 import { listChildren } from './measure.ts';
 
 export interface Memory {

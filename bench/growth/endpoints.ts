@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { orUndefined } from '../../src/util/fallback.ts';
+import { orUndefined } from '../../src/util/values.ts';
 import { freePorts, until } from '../../test/support/processes.ts';
 import { type Daemon, startDaemon } from '../../test/support/run-warden.ts';
 import { listChildren, processUsage, readCpuTimes } from '../measure.ts';

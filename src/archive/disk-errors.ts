@@ -4,8 +4,7 @@ import { asError, WardenError } from '../errors.ts';
 import { readFreeBytes } from '../disk/free-space.ts';
 import { errnoOf } from '../util/errno.ts';
 import { permissionHintFor } from '../util/permission.ts';
-import { isImageInPod } from '../util/container.ts';
-import { READ_ONLY_POD_HINT } from '../util/pod-hints.ts';
+import { isImageInPod, READ_ONLY_POD_HINT } from '../util/container.ts';
 
 /** EDQUOT: the user's quota is exceeded. EFBIG: the file size limit of the process (ulimit -f) or of the file system is reached. */
 const DISK_FULL_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG']);

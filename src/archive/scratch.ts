@@ -9,7 +9,7 @@ import { basename, dirname, join } from 'node:path';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import { inItsDirectory } from '../disk/small-file.ts';
 import { findSpareBytes } from '../util/container.ts';
-import { chooseTemporaryDirectory } from '../util/link-warnings.ts';
+import { chooseTemporaryDirectory } from '../util/links.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../store/keys.ts';
 import { closeOnDisk, withDiskTimeout } from '../disk/disk-timeout.ts';

@@ -29,7 +29,7 @@ import { subjectOf } from '../inspect/index/reader.ts';
 import { temporaryName } from '../disk/temporary-files.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/logger.ts';
-import { pushAll } from '../util/arrays.ts';
+import { pushAll } from '../util/values.ts';
 import { confirmStored } from './take/stores/confirm.ts';
 import { storedFields } from './take/manifest.ts';
 import { prepareSpoolDirectory } from './take/stores/spool-directory.ts';

@@ -6,7 +6,7 @@ import { asError, errorDetails, explained } from '../errors.ts';
 import { type StoreTestResult, testStores } from '../store/connection-test.ts';
 import type { RemoteStore, RequestSizeOptions } from '../store/request-size.ts';
 import type { Store, StoreNote } from '../store/types.ts';
-import { maximum } from '../util/arrays.ts';
+import { maximum } from '../util/values.ts';
 import { formatBytes } from '../util/units.ts';
 
 /** Like {@link testStores}. A size limit is a warning, unless the newest backup of a cluster exceeds it. */

@@ -8,7 +8,7 @@ import type { ClusterView } from '../etcd/types.ts';
 import type { Manifest } from '../format/types.ts';
 import { DEFAULT_CLUSTER_ID } from '../platform/instances/match.ts';
 import type { Store } from '../store/types.ts';
-import { listText } from '../util/plural.ts';
+import { listText } from '../util/words.ts';
 import { raceTimeout } from '../util/timeouts.ts';
 import type { BackupWarning } from '../format/backup-warnings.ts';
 

@@ -1,5 +1,5 @@
 /** Explains why a backup or a prune that has finished does not count as a success. */
-import { plural } from '../util/plural.ts';
+import { plural } from '../util/words.ts';
 import type { BackupResult } from './backup.ts';
 import type { PruneResult } from './cleanup/prune.ts';
 import { NO_QUORUM_WARNING, shortfallsOf } from '../format/backup-warnings.ts';

@@ -2,7 +2,7 @@
  * Checks every page of a tree in key order: its position, its kind, its keys, and that only one page refers to it. A
  * visitor that has already checked the leaves in file order can skip them, so that only branches are read.
  */
-import { plural } from '../util/plural.ts';
+import { plural } from '../util/words.ts';
 import { bucketTree, displayName } from './bucket-header.ts';
 import { Damage, damaged, describeLocation } from './errors.ts';
 import {

@@ -5,7 +5,7 @@ import { dataKey } from '../format/object-keys.ts';
 import { parseLegacyDisagreement } from '../format/stored-texts.ts';
 import { isKnownTo, type Succession } from '../format/succession.ts';
 import type { Acceptance, Manifest, Proof, StoredCheck } from '../format/types.ts';
-import { maximum, pushAll } from '../util/arrays.ts';
+import { maximum, pushAll } from '../util/values.ts';
 import { lastingDrillKeysOf, type LocatedCheck, locatedChecksOf, recordedDrillsOf, verdictOf } from './checks.ts';
 import { decodeFact, type GenerationFact } from './generations/facts.ts';
 import { sortIntoGenerations } from './generations/generations.ts';

@@ -4,7 +4,7 @@
  */
 import { timeOfId } from '../format/ids.ts';
 import type { Manifest } from '../format/types.ts';
-import { maximum } from '../util/arrays.ts';
+import { maximum } from '../util/values.ts';
 import { DAY_MS, HOUR_MS } from '../util/units.ts';
 
 const WEEK_MS = 7 * DAY_MS;

@@ -7,7 +7,7 @@ import type { RestoreRecord } from '../format/restore-record.ts';
 import type { Signer } from '../format/signatures.ts';
 import type { Acceptance, StoredCheck } from '../format/types.ts';
 import { queryStores } from '../store/grace-period.ts';
-import { maximum } from '../util/arrays.ts';
+import { maximum } from '../util/values.ts';
 import { newestFor } from './choice.ts';
 import type { Store } from '../store/types.ts';
 import { type NewFact, storedFieldsOf } from './generations/facts.ts';

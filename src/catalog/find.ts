@@ -4,7 +4,7 @@ import { refused, WardenError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
 import { parseKey } from '../format/object-keys.ts';
 import { clusterText } from '../util/names.ts';
-import { shortList } from '../util/plural.ts';
+import { shortList } from '../util/words.ts';
 import { command } from '../util/quote.ts';
 import { closest } from '../util/suggestions.ts';
 import { DAY_MS, formatDuration, MINUTE_MS } from '../util/units.ts';

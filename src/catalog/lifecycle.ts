@@ -5,7 +5,7 @@ import { describePolicy, isEmptyPolicy } from '../retention/rules.ts';
 import { policyOn, promisedAgeMs } from '../retention/apply.ts';
 import type { ClusterPolicy } from '../retention/types.ts';
 import type { Store } from '../store/types.ts';
-import { plural } from '../util/plural.ts';
+import { plural } from '../util/words.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { formatDuration } from '../util/units.ts';
 import { usualGapMs } from './backup-interval.ts';

@@ -4,8 +4,7 @@
  */
 import { backupsFor } from '../catalog/choice.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
-import { maximum } from '../util/arrays.ts';
-import { compareBigints, partitionPoint } from '../util/values.ts';
+import { compareBigints, maximum, partitionPoint } from '../util/values.ts';
 import { coverage, type RevisionRange, type Segment } from './segments/segments.ts';
 
 export interface TimedRevision {

@@ -7,7 +7,7 @@ import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import { withStores } from '../store/stores.ts';
 import { acceptSize } from '../backup/succession/voters.ts';
-import { count } from '../util/plural.ts';
+import { count } from '../util/words.ts';
 import { acceptWith } from './accept-generation.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { factResult } from './facts.ts';

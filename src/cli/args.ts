@@ -2,7 +2,7 @@
 import type { Command, Option } from 'commander';
 import { goBoolean } from '../config/load/given-values.ts';
 import { usageError } from '../errors.ts';
-import { times } from '../util/plural.ts';
+import { times } from '../util/words.ts';
 import { quote } from '../util/quote.ts';
 import { SHORT_FLAGS } from './flags.ts';
 import { RENAMED_FLAGS } from './foreign-syntax.ts';

@@ -18,7 +18,7 @@ import { describePolicy } from '../retention/rules.ts';
 import { policyOn } from '../retention/apply.ts';
 import { clusterText } from '../util/names.ts';
 import { maskQueriesIn } from '../util/net/mask-query.ts';
-import { count } from '../util/plural.ts';
+import { count } from '../util/words.ts';
 import { quote } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { backupText } from './commands/backups/backup.ts';

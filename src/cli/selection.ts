@@ -3,7 +3,7 @@ import { settingsOf } from '../catalog/signing.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { hostFileNoteOf } from '../config/load/default-file.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
-import { count } from '../util/plural.ts';
+import { count } from '../util/words.ts';
 import { closest, didYouMean } from '../util/suggestions.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';

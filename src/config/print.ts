@@ -1,5 +1,5 @@
 /** The output of `config print`. */
-import { maximum } from '../util/arrays.ts';
+import { maximum } from '../util/values.ts';
 import { FORMATS } from './formats/value-formats.ts';
 import type { LoadedConfig } from './load/load.ts';
 import { describeOrigin, maskText } from './load/problems.ts';

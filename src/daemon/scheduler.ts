@@ -5,7 +5,7 @@ import { storeIdsOf, storeLocationsOf } from '../config/store-locations.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
-import { minimum } from '../util/arrays.ts';
+import { minimum } from '../util/values.ts';
 import { MAX_SLEEP_MS } from './clock.ts';
 import { ClusterController, type ClusterStatus, type ControllerPorts } from './cluster/controller.ts';
 import { initCounters } from './cluster/job-metrics.ts';

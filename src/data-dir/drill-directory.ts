@@ -7,8 +7,7 @@ import { constants, lstat, readdir, readFile, readlink, realpath, stat, utimes }
 import { join } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { removeTree } from '../disk/directories.ts';
-import { warnOfRefusedLink } from '../util/link-warnings.ts';
-import { mayFollow, refuseUntrustedLinks, STICKY } from '../util/links.ts';
+import { mayFollow, refuseUntrustedLinks, STICKY, warnOfRefusedLink } from '../util/links.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { readFreeBytes, requireHeadroom } from '../disk/free-space.ts';
 import { isAbandoned, temporaryName } from '../disk/temporary-files.ts';

@@ -6,7 +6,7 @@
 import { readdirSync, readlinkSync } from 'node:fs';
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import { deviceOf, isShare, isWithin, type Mount, mountOf, readMounts } from '../util/mounts.ts';
 import { tracePath } from '../util/path-trace.ts';
 import { runBinary } from '../util/run-binary.ts';

@@ -4,8 +4,7 @@ import { chmod, constants, link, lstat, mkdir, open, readFile, rename, rm, write
 import { basename, dirname, join } from 'node:path';
 import { ignoreErrno } from '../util/errno.ts';
 import { withHeldDirectory } from '../util/held-directory.ts';
-import { warnOfRefusedLink } from '../util/link-warnings.ts';
-import { isRoot, resolveTrusted } from '../util/links.ts';
+import { isRoot, resolveTrusted, warnOfRefusedLink } from '../util/links.ts';
 import { copyOwner, makeOwnedDirectory } from '../util/owner.ts';
 import { Semaphore } from '../util/semaphore.ts';
 import { syncDirectory } from './directories.ts';

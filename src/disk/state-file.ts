@@ -1,7 +1,7 @@
 /** A JSON file in the state directory. A reader continues without a file that is missing, unreadable or damaged. */
 import { messageWithHint } from '../errors.ts';
 import { isErrno } from '../util/errno.ts';
-import { orUndefined, tryParseJson } from '../util/fallback.ts';
+import { orUndefined, tryParseJson } from '../util/values.ts';
 import { readSmallFile, removeSmallFile, replaceSmallFile } from './small-file.ts';
 
 export interface StateFile<State> {

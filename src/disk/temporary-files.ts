@@ -11,9 +11,9 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { lstat, readdir, unlink } from 'node:fs/promises';
 import { hostname, uptime } from 'node:os';
 import { join } from 'node:path';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import { ignoreErrno } from '../util/errno.ts';
-import { chooseTemporaryDirectory } from '../util/link-warnings.ts';
+import { chooseTemporaryDirectory } from '../util/links.ts';
 
 export interface SweepOptions {
   readonly signal: AbortSignal;

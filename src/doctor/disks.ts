@@ -17,7 +17,7 @@ import { sidecarPodOf } from '../platform/sidecar.ts';
 import { peakWalBytesOf, smallerWalFlagsOf, type WalRetention, walRetentionOf } from '../platform/wal-retention.ts';
 import { codesNeeding, type FindingCode } from '../telemetry/findings/findings.ts';
 import { memberText } from '../util/names.ts';
-import { count } from '../util/plural.ts';
+import { count } from '../util/words.ts';
 import { formatBytes } from '../util/units.ts';
 import type { Finding } from './types.ts';
 

@@ -1,7 +1,7 @@
 /** Orders the findings of a doctor run, and formats them as JSON. */
 import { stepJson } from '../step.ts';
 import { FINDINGS, findingTextOf } from '../telemetry/findings/findings.ts';
-import { maximum } from '../util/arrays.ts';
+import { maximum } from '../util/values.ts';
 import type { CheckName, CheckReport, Finding, Verdict } from './types.ts';
 
 /** Verdicts in order of increasing severity. */

@@ -32,7 +32,7 @@ import type { SuccessionState } from '../backup/succession/types.ts';
 import { assessChecks } from './assessment/assess.ts';
 import { isOutage } from './assessment/outage.ts';
 import { uncheckedCodesOf } from './assessment/unchecked.ts';
-import { pushAll } from '../util/arrays.ts';
+import { pushAll } from '../util/values.ts';
 import { clusterText } from '../util/names.ts';
 
 const ALL_CHECKS: readonly DoctorCheck[] = [leadership, members, quota, certificates, upgrade, backups];

@@ -12,7 +12,7 @@ import { isScript, listUnits, readUnitBinary } from '../platform/instances/units
 import { chooseMinor, type EtcdBinary, findEtcd } from '../restore/build/versions.ts';
 import { etcdExitError, type GuardedProcess, startGuarded } from '../restore/build/scratch-process.ts';
 import type { EtcdMinor } from '../restore/build/types.ts';
-import { pushAll } from '../util/arrays.ts';
+import { pushAll } from '../util/values.ts';
 import { DAY_MS } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';
 

@@ -2,7 +2,7 @@
  * A claim announces that a recovery is about to start a successor. Stores may forbid deletion, so a withdrawal is a
  * further claim with a higher serial. Claims are not signed: one can only make a recovery refuse.
  */
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import { type Fields, hexId, integer, list, onlyTrue, optional, record, text, time } from './json-readers.ts';
 import { parseJson, serialize } from './manifest.ts';
 

@@ -3,7 +3,7 @@
  * written, and what the table in docs/reference/formats.md lists.
  */
 import { WardenError } from '../errors.ts';
-import { plural } from '../util/plural.ts';
+import { plural } from '../util/words.ts';
 import { MAX_FINGERPRINTS } from './history-comparison.ts';
 import { timeOfId } from './ids.ts';
 import { manifestKey } from './object-keys.ts';

@@ -4,7 +4,7 @@
  * This is the codec; succession-graph.ts says what the records mean.
  */
 import { WardenError } from '../errors.ts';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import {
   decimal,
   hexId,

@@ -13,7 +13,7 @@ import { flagsOf, NO_RULES, optionsOf, RECOMMENDED } from '../retention/recommen
 import { describePolicy, reasonsByRule } from '../retention/rules.ts';
 import { longestKeptMs, policyOn, wantedBackups } from '../retention/apply.ts';
 import type { ClusterPolicy, KeepRules, RetentionBackup, RetentionPolicy } from '../retention/types.ts';
-import { count } from '../util/plural.ts';
+import { count } from '../util/words.ts';
 import { DAY_MS } from '../util/units.ts';
 import type { Draft } from './draft.ts';
 import { CHOICES, type EarlierChoices, type RetentionChoice, retentionFor } from './retention.ts';

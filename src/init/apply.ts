@@ -16,7 +16,7 @@ import { accessOf } from '../etcd/client/access.ts';
 import { MemberClient } from '../etcd/client/member-client.ts';
 import { STEPS } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
-import { pushAll } from '../util/arrays.ts';
+import { pushAll } from '../util/values.ts';
 import { checkExistingKey, IDENTITY } from './encryption.ts';
 import { createFile } from './files.ts';
 import { giveToService, isClosedToRoot } from './handover.ts';

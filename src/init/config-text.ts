@@ -1,8 +1,7 @@
 /** Compares and extends the text of a configuration file that belongs to the operator. Pure. */
 import { isDeepStrictEqual } from 'node:util';
 import { type Document, isMap, isScalar, parseDocument, visit, type YAMLMap } from 'yaml';
-import { orUndefined } from '../util/fallback.ts';
-import { isRecord } from '../util/values.ts';
+import { isRecord, orUndefined } from '../util/values.ts';
 
 export const YAML_STYLE = { lineWidth: 0, flowCollectionPadding: false, verifyAliasOrder: false } as const;
 

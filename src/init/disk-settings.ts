@@ -6,7 +6,7 @@ import { refused } from '../errors.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { readNearestFreeBytes } from '../disk/free-space.ts';
-import { maximum, pushAll } from '../util/arrays.ts';
+import { maximum, pushAll } from '../util/values.ts';
 import { addRetention } from './add-retention.ts';
 import { resolveLinks } from './directories.ts';
 import type { Draft } from './draft.ts';

@@ -9,7 +9,7 @@ import {
   readPresentKeys,
 } from '../platform/encryption-config.ts';
 import { isHiddenFromService } from '../platform/sandbox.ts';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import { isWithin, readMounts } from '../util/mounts.ts';
 import { readUsedPath, resolveLinks } from './directories.ts';
 import type { Draft } from './draft.ts';

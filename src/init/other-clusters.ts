@@ -11,7 +11,7 @@ import { refused, usageError, type WardenError } from '../errors.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { readUnitFiles } from '../platform/instances/unit-files.ts';
 import { configFileOf } from '../platform/own-timers.ts';
-import { borrowNetworkVariables, type Variables } from '../util/net/environment.ts';
+import { borrowNetworkVariables, type Variables } from '../util/net/proxy.ts';
 import { clusterNamesIn, optionsIn } from './config-text.ts';
 import type { Draft, ExistingFile } from './draft.ts';
 import { exists } from './files.ts';

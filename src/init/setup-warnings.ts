@@ -3,7 +3,7 @@ import { stat } from 'node:fs/promises';
 import type { Config } from '../config/types.ts';
 import { hasBegun, readOpenJournals } from '../platform/attempts/journals.ts';
 import { readRecord, RECORD_COMMAND, RECORD_FILE, RECORDED_SETTINGS, type RecordedEtcd } from '../platform/record/record.ts';
-import { pushAll } from '../util/arrays.ts';
+import { pushAll } from '../util/values.ts';
 import { memberText } from '../util/names.ts';
 import { planRecord } from './etcd-record.ts';
 import { readState } from './files.ts';

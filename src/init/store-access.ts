@@ -9,8 +9,8 @@ import type { Environment } from '../config/load/given-values.ts';
 import type { AzureStoreConfig, GsStoreConfig, S3StoreConfig, StoreConfig } from '../config/types.ts';
 import { refused, type WardenError } from '../errors.ts';
 import { findCredentials, isPersonal, readCredentials } from '../store/s3/google/credentials.ts';
-import { pushAll } from '../util/arrays.ts';
-import { pickVariables } from '../util/net/environment.ts';
+import { pushAll } from '../util/values.ts';
+import { pickVariables } from '../util/net/proxy.ts';
 import type { Draft } from './draft.ts';
 import { PROVIDER_VARIABLES } from './store-variables.ts';
 

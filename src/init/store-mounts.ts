@@ -7,7 +7,7 @@ import type { Owner } from '../data-dir/files.ts';
 import { readText } from '../platform/instances/files.ts';
 import { isHiddenFromService, isInHome, isWholeTmp } from '../platform/sandbox.ts';
 import { showUnits } from '../platform/start/tools.ts';
-import { maximum } from '../util/arrays.ts';
+import { maximum } from '../util/values.ts';
 import { isShare, isWithin, type Mount } from '../util/mounts.ts';
 import { parseDuration } from '../util/units.ts';
 import { resolveLinks } from './directories.ts';

@@ -1,4 +1,4 @@
-import { pickVariables, type Variables } from '../util/net/environment.ts';
+import { pickVariables, type Variables } from '../util/net/proxy.ts';
 
 /** The settings of each provider that have no option, so that the service gets them as environment variables. */
 export const PROVIDER_VARIABLES: Readonly<Record<'s3' | 'gs' | 'azure', readonly string[]>> = {

@@ -4,8 +4,7 @@ import { basename, resolve } from 'node:path';
 import { probePort } from '../etcd/cluster/address-probes.ts';
 import { readText } from '../platform/instances/files.ts';
 import { parseEnvironmentFile, serviceDirectives, splitWords, withSpecifiers } from '../platform/instances/unit-files.ts';
-import { pickVariables, PROXY_URL_VARIABLES, PROXY_VARIABLES, type Variables } from '../util/net/environment.ts';
-import { proxyEnvFor } from '../util/net/proxy.ts';
+import { pickVariables, PROXY_URL_VARIABLES, PROXY_VARIABLES, proxyEnvFor, type Variables } from '../util/net/proxy.ts';
 import { command } from '../util/quote.ts';
 import { APPLY_DROP_INS } from './installed-service.ts';
 

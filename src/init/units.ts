@@ -2,7 +2,7 @@
 import { usageError } from '../errors.ts';
 import { MISSING_FILE } from '../platform/encryption-config.ts';
 import { isInHome, isTemporary } from '../platform/sandbox.ts';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 
 export const CERTIFICATES_UNIT = 'etcd-warden-certificates';
 const HEADER = '# Written by `etcd-warden init`.';

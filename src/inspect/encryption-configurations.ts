@@ -8,7 +8,7 @@ import { decryptValue } from '../kubernetes/encryption/decrypt.ts';
 import { REGISTRY } from '../kubernetes/resources.ts';
 import { findApiServerFiles, type PresentKeys, readHostFile } from '../platform/encryption-config.ts';
 import { isMissing } from '../platform/instances/files.ts';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import { registryOf } from './objects/registry.ts';
 import type { ReadingKeys } from './keyring.ts';
 

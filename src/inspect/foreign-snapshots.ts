@@ -6,7 +6,7 @@ import { posix } from 'node:path';
 import { timeOfId } from '../format/ids.ts';
 import { parseKey, RUNS_DIRECTORY } from '../format/object-keys.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
-import { count, shortList } from '../util/plural.ts';
+import { count, shortList } from '../util/words.ts';
 import { command, quote } from '../util/quote.ts';
 import { abortAfter } from '../util/timeouts.ts';
 

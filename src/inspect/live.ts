@@ -3,7 +3,7 @@ import { WardenError } from '../errors.ts';
 import type { LiveRange } from '../etcd/kv/live-range.ts';
 import { fittingKeysOf, NUL } from '../etcd/kv/pages.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
-import { pushAll } from '../util/arrays.ts';
+import { pushAll } from '../util/values.ts';
 import type { DiffSide, SideKey } from './diff.ts';
 import { displayKey } from './display/text.ts';
 

@@ -1,7 +1,7 @@
 /** Lets the commands of root reach the stores and receivers of the service. `sudo` drops the variables that `init` saved. */
 import type { LoadedConfig } from '../config/load/load.ts';
 import { lackingProviderVariablesOf } from '../init/store-variables.ts';
-import { borrowNetworkVariables } from '../util/net/environment.ts';
+import { borrowNetworkVariables } from '../util/net/proxy.ts';
 import { readInstalledUnits } from './units.ts';
 
 /** Changes `env` in place, because the SDKs read `process.env` themselves. */

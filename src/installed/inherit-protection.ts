@@ -16,7 +16,7 @@ import { UNNAMED_CLUSTER } from '../config/options/cluster.ts';
 import { storeAddressOf } from '../config/store-locations.ts';
 import type { ClusterConfig, Secret } from '../config/types.ts';
 import { usageError } from '../errors.ts';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import { closest } from '../util/suggestions.ts';
 
 export interface CommandCall extends Call {

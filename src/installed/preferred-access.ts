@@ -8,7 +8,7 @@ import { type Preference, preferFlags, readPreference } from '../config/load/pre
 import { storeAddressOf } from '../config/store-locations.ts';
 import { FROM_ENVIRONMENT, secretsOf } from '../config/store-secrets.ts';
 import type { Secret, StoreConfig } from '../config/types.ts';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import { command } from '../util/quote.ts';
 
 interface ExportedKeys {

@@ -5,7 +5,7 @@ import type { Config, Receiver } from '../config/types.ts';
 import { createMetricsParser, fetchMetricsPage, type MetricsParser } from '../etcd/client/metrics-page.ts';
 import { TlsMaterial } from '../etcd/transport/tls.ts';
 import { localUrlOf } from '../http/address.ts';
-import { pushAll } from '../util/arrays.ts';
+import { pushAll } from '../util/values.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { runProbe } from './run-probe.ts';
 import { findStaleInputs } from './stale-inputs.ts';

@@ -12,7 +12,7 @@ import { credentialsDirectoryOf } from '../init/unit-environment.ts';
 import { readText } from '../platform/instances/files.ts';
 import { serviceDirectives } from '../platform/instances/unit-files.ts';
 import { type Properties, runTool, showUnits } from '../platform/start/tools.ts';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import { runBinary } from '../util/run-binary.ts';
 import { type ProbeReport, type ProbeScope, problemText } from './probe-protocol.ts';
 import { PROBE_TIMEOUT_MS, probeArgvOf, type ProbeRequest, probeUnitOf } from './probe-unit.ts';

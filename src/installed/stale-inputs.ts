@@ -5,7 +5,7 @@ import { DAEMON_UNIT } from '../init/installed-service.ts';
 import { credentialsDirectoryOf } from '../init/unit-environment.ts';
 import { readText } from '../platform/instances/files.ts';
 import { showUnits } from '../platform/start/tools.ts';
-import { NETWORK_VARIABLES, pickVariables } from '../util/net/environment.ts';
+import { NETWORK_VARIABLES, pickVariables } from '../util/net/proxy.ts';
 import { type InstalledUnit, readInstalledUnits } from './units.ts';
 
 export interface StaleInput {

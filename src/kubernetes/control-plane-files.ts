@@ -1,6 +1,6 @@
 /** Checks control plane files against the cluster's data: with a different CA or key, all nodes and tokens would be rejected. */
 import { createPublicKey, type KeyObject, verify, X509Certificate } from 'node:crypto';
-import { orUndefined, tryParseJson } from '../util/fallback.ts';
+import { orUndefined, tryParseJson } from '../util/values.ts';
 
 const PEM = /-----BEGIN ([A-Z0-9 ]+)-----[^-]+-----END \1-----/g;
 

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import type { Json, JsonObject, Scalar } from './types.ts';
 
 /** The maximum nesting depth. Deeper objects do not come from Kubernetes, and would overflow the stack of any function that walks them. */

@@ -6,7 +6,7 @@ import { voterFallbackAccess } from '../etcd/client/access.ts';
 import { MemberClient } from '../etcd/client/member-client.ts';
 import { type ClusterLock, withClusterLock } from '../etcd/coordination/cluster-lock.ts';
 import { openCoordination } from '../etcd/coordination/coordination.ts';
-import { maximum } from '../util/arrays.ts';
+import { maximum } from '../util/values.ts';
 import { predictedPauseMs } from './planner/defrag-rate.ts';
 import { plan } from './planner/plan.ts';
 import { stepMsOf } from './planner/quota/depth.ts';

@@ -2,7 +2,7 @@
  * Updates and merges maintenance records. Two daemons, and the two copies (in etcd and in a file), can each have
  * different entries. Every entry therefore has a timestamp, and the newest one wins.
  */
-import { maximum, minimum } from '../util/arrays.ts';
+import { maximum, minimum } from '../util/values.ts';
 import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { compactorOf, foreignCompactionOf, hasBacklog, isOwnCompaction } from './planner/compactor.ts';
 import { ratesToStore } from './planner/defrag-rate.ts';

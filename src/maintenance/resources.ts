@@ -12,7 +12,7 @@ import type { ClusterLock } from '../etcd/coordination/cluster-lock.ts';
 import { type MaintenanceClient, openMaintenanceClient } from '../etcd/kv/maintenance-client.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
-import { minimum } from '../util/arrays.ts';
+import { minimum } from '../util/values.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { caveatsOf } from './observe/caveats.ts';
 import { diskReader } from './observe/local-members.ts';

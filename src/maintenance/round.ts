@@ -5,7 +5,7 @@
  */
 import { errorDetails } from '../errors.ts';
 import type { ClusterLock } from '../etcd/coordination/cluster-lock.ts';
-import { maximum } from '../util/arrays.ts';
+import { maximum } from '../util/values.ts';
 import { wait } from '../util/waiting.ts';
 import { predictedPauseMs } from './planner/defrag-rate.ts';
 import { PARTITION_CERTAIN_MS } from './planner/gates-members.ts';

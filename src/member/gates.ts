@@ -23,7 +23,7 @@ import { hex } from '../etcd/ids.ts';
 import { bugAffecting } from '../etcd/known-bugs.ts';
 import type { ClusterView, Member } from '../etcd/types.ts';
 import { memberText } from '../util/names.ts';
-import { count } from '../util/plural.ts';
+import { count } from '../util/words.ts';
 import { command } from '../util/quote.ts';
 import { type Addition, type Change, chooseJoinRole, gate, type MemberGate, refusedBy } from './rules.ts';
 

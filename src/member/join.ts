@@ -12,11 +12,10 @@ import { configuredQuotaOf } from '../platform/quota-setting.ts';
 import type { EtcdService } from '../platform/service/types.ts';
 import { writtenSettings } from '../platform/settings.ts';
 import { neededRelease } from '../platform/start/version.ts';
-import { minimum } from '../util/arrays.ts';
-import { AGAIN, poll } from '../util/polling.ts';
+import { compareNames, minimum } from '../util/values.ts';
+import { AGAIN, poll } from '../util/waiting.ts';
 import { assignment, quote } from '../util/quote.ts';
 import { formatBytes } from '../util/units.ts';
-import { compareNames } from '../util/values.ts';
 import type { ChangeOptions } from './requests.ts';
 
 /** All other settings are the same as on the other members. */

@@ -2,7 +2,7 @@
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
-import { pushAll } from '../util/arrays.ts';
+import { pushAll } from '../util/values.ts';
 import { memberText } from '../util/names.ts';
 
 export interface StepDone<Kind extends string = string> {

@@ -12,7 +12,7 @@ import { healthyOf, successorIn } from '../etcd/cluster/voters.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member } from '../etcd/types.ts';
 import { clusterText } from '../util/names.ts';
-import { AGAIN, poll } from '../util/polling.ts';
+import { AGAIN, poll } from '../util/waiting.ts';
 import { abortAfter } from '../util/timeouts.ts';
 
 // Sends single membership changes. If etcd rejects a change for a transient reason, the change is retried. After a lost

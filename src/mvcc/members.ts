@@ -3,7 +3,7 @@
  * membership.Member as JSON, or `removed`. The JSON contains the ID as a 64-bit number, which JSON.parse would round.
  */
 import type { Bolt } from '../boltdb/bolt.ts';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import { notEtcd } from './errors.ts';
 
 export interface StoredMember {

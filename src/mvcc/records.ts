@@ -1,7 +1,7 @@
 /** Reads the records of a database: its bucket `key`. */
 import type { Bolt } from '../boltdb/bolt.ts';
 import type { BoltWriter } from '../boltdb/write/writer.ts';
-import { pushAll } from '../util/arrays.ts';
+import { pushAll } from '../util/values.ts';
 import { notEtcd } from './errors.ts';
 import { keyOf, valueOf } from './key-value.ts';
 import { BYTES, varintBytes } from './protobuf.ts';

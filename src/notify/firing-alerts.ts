@@ -4,8 +4,7 @@
  */
 import type { Receiver } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
-import { tryParseJson } from '../util/fallback.ts';
-import { isRecord } from '../util/values.ts';
+import { isRecord, tryParseJson } from '../util/values.ts';
 import { ALERT_NAME_PREFIX, alertsAddress } from './send.ts';
 import { post, requireSuccess } from './post.ts';
 import type { Condition, Notice } from './types.ts';

@@ -4,7 +4,7 @@ import type { Receiver } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import { lineOf, locationSuffix, stepJson } from '../step.ts';
 import { configFlagsOf, type KnownConfig } from '../suggest/config-flags.ts';
-import { tryParseJson } from '../util/fallback.ts';
+import { tryParseJson } from '../util/values.ts';
 import { clusterText } from '../util/names.ts';
 import { command, optionalFlag } from '../util/quote.ts';
 import { type OutgoingRequest, post, requireSuccess, TransientFailure } from './post.ts';

@@ -6,7 +6,7 @@ import { integer, list, oneOf, optional, record, text } from '../format/json-rea
 import { codesWhere, FINDINGS, isAboutBackups } from '../telemetry/findings/findings.ts';
 import { UNREACHED_TEXT } from '../telemetry/findings/members.ts';
 import type { FindingText } from '../telemetry/findings/types.ts';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import type { Condition } from './types.ts';
 
 /** It has no text, because messages name paths and addresses that etcd's other users need not see. */

@@ -6,7 +6,7 @@ import { chmod, constants, copyFile, mkdir, readFile, realpath, rmdir } from 'no
 import { join } from 'node:path';
 import { isWithin } from '../util/mounts.ts';
 import { runBinary } from '../util/run-binary.ts';
-import { tryParseJson } from '../util/fallback.ts';
+import { tryParseJson } from '../util/values.ts';
 import { exists, readText } from './instances/files.ts';
 import { readKubeletSockets } from './start/kubelet.ts';
 

@@ -7,7 +7,7 @@ import { NEWER_OBJECTS_NOTE, PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartCaches 
 import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
 import { memberArgument } from '../util/names.ts';
 import { hostOf } from '../util/net/host.ts';
-import { shortList } from '../util/plural.ts';
+import { shortList } from '../util/words.ts';
 import { command, operands } from '../util/quote.ts';
 import { sequence } from '../util/script.ts';
 import { locationOf, othersOf } from './decide/members.ts';

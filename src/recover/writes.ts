@@ -7,7 +7,7 @@ import type { ClusterAccess } from '../etcd/types.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import type { Omission } from '../restore/loss/account/types.ts';
 import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
-import { plural } from '../util/plural.ts';
+import { plural } from '../util/words.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { recordedIn } from './decide/progress.ts';
 import type { RebuildJournal } from './journal.ts';

@@ -24,7 +24,7 @@ import { listInstances } from '../platform/instances/list.ts';
 import { DEFAULT_CLUSTER_ID, isGeneric } from '../platform/instances/match.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { settingOf } from '../platform/settings.ts';
-import { orUndefined } from '../util/fallback.ts';
+import { orUndefined } from '../util/values.ts';
 import { raceTimeout } from '../util/timeouts.ts';
 import { DEFAULT_NAME, DEFAULT_PEER_URL, PLACEHOLDER } from './build/targets.ts';
 import { chooseBackup } from './choose-backup.ts';

@@ -18,7 +18,7 @@ import {
 } from '../etcd/cluster/address-probes.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { memberArgument, memberText } from '../util/names.ts';
-import { plural } from '../util/plural.ts';
+import { plural } from '../util/words.ts';
 import { command } from '../util/quote.ts';
 import { majority } from '../etcd/cluster/voters.ts';
 import type { NewCluster } from './build/types.ts';

@@ -5,7 +5,7 @@
  * Rules count each generation separately. A released generation is counted together with the later ones, so that its
  * backups expire.
  */
-import { maximum } from '../util/arrays.ts';
+import { maximum } from '../util/values.ts';
 import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { describePolicy, isEmptyPolicy, isGood, reasonsByRule, reasonsForUncertainTime } from './rules.ts';
 import type { ClusterPolicy, RetentionBackup, RetentionGeneration, RetentionInput, RetentionPolicy, RetentionVerdict } from './types.ts';

@@ -1,6 +1,6 @@
 /** Finds the times without a backup, and compares each with `backup.maxAge`. Pure. */
 import { timeOfId } from '../format/ids.ts';
-import { maximum, minimum } from '../util/arrays.ts';
+import { maximum, minimum } from '../util/values.ts';
 import { type Attempt, COPIED, type History, type Period, type TimeRange, TimeRanges, UNCONFIRMED } from './history.ts';
 import type { CountedSchedule, Slot, SlotAccount } from './slots.ts';
 

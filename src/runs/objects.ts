@@ -5,7 +5,7 @@ import { signerOfJson } from '../format/signatures.ts';
 import { readBudget } from '../store/read/budget.ts';
 import { Semaphore } from '../util/semaphore.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
-import { pushAll } from '../util/arrays.ts';
+import { pushAll } from '../util/values.ts';
 import * as format from './format.ts';
 import type { RecordObject } from './format.ts';
 import type { Recorded } from './types.ts';

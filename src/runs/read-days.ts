@@ -7,7 +7,7 @@ import { stateFile } from '../disk/state-file.ts';
 import { asError } from '../errors.ts';
 import * as json from '../format/json-readers.ts';
 import type { Store } from '../store/types.ts';
-import { maximum, minimum } from '../util/arrays.ts';
+import { maximum, minimum } from '../util/values.ts';
 import { raceTimeout } from '../util/timeouts.ts';
 import { DAY_MS } from '../util/units.ts';
 import { combineDays, type RunDay, startOfDay } from './day.ts';

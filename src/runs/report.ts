@@ -9,7 +9,7 @@ import { errorDetails } from '../errors.ts';
 import { isUndone, linkOf } from '../format/succession-graph.ts';
 import type { StoredCheck } from '../format/types.ts';
 import type { Store } from '../store/types.ts';
-import { minimum } from '../util/arrays.ts';
+import { minimum } from '../util/values.ts';
 import { runScheduleOf } from './write.ts';
 import { type Doubt, type GapRules, type Gaps, gapsOf } from './gaps.ts';
 import { History, type ObjectNote, readRecord, type RunRecord, type TimeRange } from './history.ts';

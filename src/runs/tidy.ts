@@ -10,7 +10,7 @@ import { newSuffix } from '../format/ids.ts';
 import type { Signer } from '../format/signatures.ts';
 import type { Store } from '../store/types.ts';
 import { silentLogger } from '../telemetry/logger.ts';
-import { maximum } from '../util/arrays.ts';
+import { maximum } from '../util/values.ts';
 import { raceTimeout } from '../util/timeouts.ts';
 import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { bundleKey, dayOf, encodeBundle, endOfBundle, MAX_BATCH_BYTES, MAX_BUNDLE_BYTES, startOf } from './format.ts';

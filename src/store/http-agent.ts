@@ -6,11 +6,10 @@ import type { SecureContext } from 'node:tls';
 import { readCertificates } from '../config/load/file-access.ts';
 import type { ObjectStoreConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
-import { canUseProxy, PROXY_NEEDS_NEWER_NODE, proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
-import { ALLOW_PARTIAL_CHAIN, readPemCertificates, trustSystemCas } from '../util/net/ca-certificates.ts';
+import { canUseProxy, isProxyBorrowed, networkEnvironment, PROXY_NEEDS_NEWER_NODE, proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
+import { ALLOW_PARTIAL_CHAIN, readPemCertificates, trustSystemCas } from '../util/net/certificates.ts';
 import { permissionHintFor } from '../util/permission.ts';
 import { readBudget } from './read/budget.ts';
-import { isProxyBorrowed, networkEnvironment } from '../util/net/environment.ts';
 
 /** Reads and the ten parts of an upload must leave connections for the other calls, whose timeout runs while they wait for one. */
 const SOCKETS_BESIDE_READS = 16;

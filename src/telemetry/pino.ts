@@ -2,7 +2,7 @@
 import { fstatSync } from 'node:fs';
 import { styleText } from 'node:util';
 import { pino } from 'pino';
-import { tryParseJson } from '../util/fallback.ts';
+import { tryParseJson } from '../util/values.ts';
 import { fieldsForLog, type SerializedError, withErrorField } from './fields.ts';
 import type { Logger } from './logger.ts';
 

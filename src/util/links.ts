@@ -1,14 +1,16 @@
-/**
- * The link rule, for data and WAL directories and for the state directory: root follows a symbolic link only if root owns
- * the link, or if its owner owns the target. The users of etcd and of the service can write there, and could otherwise
- * lead root to files that are closed to them. Other users follow every link: the kernel checks their permissions.
- */
+/** The link rule, for data and WAL directories and for the state directory. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Stats } from 'node:fs';
 import { constants, lstat, readlink, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
-import { WardenError } from '../errors.ts';
+import { messageWithHint, WardenError } from '../errors.ts';
 import { command } from './quote.ts';
 import { succeeds } from './waiting.ts';
+
+// § The link rule, for data and WAL directories and for the state directory: root follows a symbolic link only if root owns
+// the link, or if its owner owns the target. The users of etcd and of the service can write there, and could otherwise
+// lead root to files that are closed to them. Other users follow every link: the kernel checks their permissions.
 
 /** As in Linux. */
 const MAX_LINKS = 40;
@@ -92,4 +94,32 @@ async function resolveEntry(directory: string, name: string, budget: { linksLeft
 function isWritableByOthers({ uid, mode }: Stats): boolean {
   const isShared = (mode & (constants.S_IWGRP | constants.S_IWOTH)) !== 0 && (mode & STICKY) === 0;
   return uid !== 0 || isShared;
+}
+
+// § A command continues without the state behind a refused link. Its operator must still learn of the link.
+
+const current = new AsyncLocalStorage<{ readonly warn: (message: string) => void; readonly reported: Set<string> }>();
+
+/** @param warn is called once for each link */
+export function withLinkWarnings<T>(warn: (message: string) => void, work: () => T): T {
+  return current.run({ warn, reported: new Set() }, work);
+}
+
+/** Returns the directory, or the system's temporary directory if root does not follow a link to it. */
+export async function chooseTemporaryDirectory(preferred: string): Promise<string> {
+  try {
+    await refuseUntrustedLinks(preferred);
+    return preferred;
+  } catch (error) {
+    warnOfRefusedLink(error);
+    return tmpdir();
+  }
+}
+
+/** Ignores other errors. */
+export function warnOfRefusedLink(error: unknown): void {
+  const scope = current.getStore();
+  if (!(error instanceof UntrustedLinkError) || scope === undefined || scope.reported.has(error.message)) return;
+  scope.reported.add(error.message);
+  scope.warn(messageWithHint(error));
 }

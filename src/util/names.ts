@@ -1,4 +1,4 @@
-import { listText, plural } from './plural.ts';
+import { listText, plural } from './words.ts';
 
 /** Clusters and members are both called `default` unless they are named. In a sentence, that reads like a missing word. */
 const UNNAMED = 'default';

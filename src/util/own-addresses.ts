@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { SocketAddress } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { orUndefined } from './fallback.ts';
+import { orUndefined } from './values.ts';
 
 const LOOPBACK = ['127.0.0.1', '::1'];
 

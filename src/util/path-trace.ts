@@ -4,7 +4,7 @@
  */
 import { readlink } from 'node:fs/promises';
 import { isAbsolute, join, resolve, sep } from 'node:path';
-import { unshiftAll } from './arrays.ts';
+import { unshiftAll } from './values.ts';
 import { isErrno } from './errno.ts';
 import { isShare, type Mount, mountOf } from './mounts.ts';
 import { raceTimeout } from './timeouts.ts';

@@ -1,7 +1,11 @@
-/** Tells an operator who forgot sudo from a service that lacks a permission. Only the latter needs other owners or modes. */
-import { isErrno } from './errno.ts';
+/** Tests the permissions of a path, and explains a denial. */
+import { access, constants, open } from 'node:fs/promises';
 import { isImageInPod, isStandaloneContainer, ROOTLESS_NOTE } from './container.ts';
+import { isErrno } from './errno.ts';
 import { command } from './quote.ts';
+import { succeeds } from './waiting.ts';
+
+// § Tells an operator who forgot sudo from a service that lacks a permission. Only the latter needs other owners or modes.
 
 export const SUDO_HINT = 'run the command with sudo';
 
@@ -37,4 +41,20 @@ export function howToMakePrivate(path: string, env: NodeJS.ProcessEnv, uid = pro
   // A restore runs as root, but shares its files with the daemon.
   const owner = uid === 0 ? 'DAEMON_UID' : String(uid);
   return `on the host, run \`${command('chown', owner)}\` and \`chmod 600\` on the file that is mounted there. ${ROOTLESS_NOTE}. ${SHARED_FILE_NOTE}`;
+}
+
+// § Tests the permissions of a path, also for a service that passes closed directories with CAP_DAC_READ_SEARCH.
+
+/** @throws the error of access(2) */
+export async function requireAccess(path: string, mode: number): Promise<void> {
+  try {
+    await access(path, mode);
+  } catch (error) {
+    if (!isErrno(error, 'EACCES')) throw error;
+    // Unlike open(2), access(2) ignores capabilities. The descriptor leads it past the parents.
+    const handle = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    const isAllowed = await succeeds(access(`/proc/self/fd/${handle.fd}`, mode));
+    await handle.close();
+    if (!isAllowed) throw error;
+  }
 }

@@ -1,3 +1,5 @@
+/** Tests, comparisons and small operations on plain values that the standard library lacks. */
+
 /** Tests and comparisons of plain values that the standard library lacks. */
 export function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
@@ -40,4 +42,38 @@ export function nullable(fields: Readonly<Record<string, unknown>>): Record<stri
 
 export function startsWith(bytes: Buffer, prefix: Buffer): boolean {
   return bytes.length >= prefix.length && bytes.compare(prefix, 0, prefix.length, 0, prefix.length) === 0;
+}
+
+// § Replacements for spreading an array into a call, which overflows the stack at some 120 000 elements.
+
+export function pushAll<Item>(target: Item[], items: Iterable<Item>): void {
+  for (const item of items) target.push(item);
+}
+
+export function unshiftAll<Item>(target: Item[], items: readonly Item[]): void {
+  pushAll(target, [...items, ...target.splice(0)]);
+}
+
+/** Like `Math.max`, returns -Infinity for an empty list. */
+export function maximum(numbers: readonly number[]): number {
+  return numbers.reduce((a, b) => Math.max(a, b), -Infinity);
+}
+
+/** Like `Math.min`, returns Infinity for an empty list. */
+export function minimum(numbers: readonly number[]): number {
+  return numbers.reduce((a, b) => Math.min(a, b), Infinity);
+}
+
+/** Returns undefined if `work` throws. It is for input that may be invalid or absent, when the reason does not matter. */
+export function orUndefined<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns undefined for invalid JSON. No valid JSON has that value. */
+export function tryParseJson(text: string): unknown {
+  return orUndefined((): unknown => JSON.parse(text));
 }

@@ -6,7 +6,7 @@ import { newestFor } from '../catalog/choice.ts';
 import { hasCompleteCopy } from '../catalog/copies.ts';
 import { parseKey } from '../format/object-keys.ts';
 import type { StoredCheck } from '../format/types.ts';
-import { minimum } from '../util/arrays.ts';
+import { minimum } from '../util/values.ts';
 import { isArchivedResult } from './drill-summary.ts';
 import type { Backup, Catalog, Copy } from '../catalog/types.ts';
 

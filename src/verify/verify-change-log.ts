@@ -10,7 +10,7 @@ import type { JobContext } from '../context.ts';
 import { type ErrorCode, errorDetails } from '../errors.ts';
 import { readAhead } from '../store/read/read-ahead.ts';
 import type { Store } from '../store/types.ts';
-import { plural } from '../util/plural.ts';
+import { plural } from '../util/words.ts';
 import type { VerifyLevel } from './reread.ts';
 import { hasIntactBytes, type SegmentKeys, type SegmentVerdict, verifySegment } from './verify-segment.ts';
 import { verifyCopy, type VerifyLine } from './verify.ts';

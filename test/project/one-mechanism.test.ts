@@ -14,7 +14,7 @@ const MECHANISMS = [
     },
   },
   {
-    helper: 'util/polling.ts',
+    helper: 'util/waiting.ts',
     signs: [/\b(?:deadline|end)(?:Ms)? = (?:performance|Date)\.now\(\) \+/, /await (?:wait|sleep|delay|setTimeout)\(/],
     exceptions: {
       'etcd/client/transient-retry.ts': 'divides the timeout of one call among its attempts',

@@ -28,7 +28,7 @@ function isUnboundedSpread(node: Expression | null): boolean {
 
 /** Each argument takes stack space, so a call with some 120 000 of them throws a RangeError. */
 const noUnboundedSpread: Rule = {
-  meta: { messages: { spread: 'A long array overflows the stack here. Use pushAll, maximum or minimum of util/arrays.ts.' } },
+  meta: { messages: { spread: 'A long array overflows the stack here. Use pushAll, maximum or minimum of util/values.ts.' } },
   create: (context) => ({
     SpreadElement(node) {
       const call = node.parent;

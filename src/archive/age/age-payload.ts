@@ -7,7 +7,7 @@
 import { createCipheriv, createDecipheriv } from 'node:crypto';
 import { WardenError } from '../../errors.ts';
 import type { ByteQueue } from '../byte-queue.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 
 export const CHUNK_LENGTH = 2 ** 16;
 export const TAG_LENGTH = 16;

@@ -2,8 +2,7 @@
 import { hkdfSync, randomBytes } from 'node:crypto';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { isImageInPod } from '../../util/container.ts';
-import { secretKeyHint } from '../../util/pod-hints.ts';
+import { isImageInPod, secretKeyHint } from '../../util/container.ts';
 
 // § The header of an age file (age-encryption.org/v1, C2SP age.md), which determines who can decrypt it. The
 // age-encryption package creates and decrypts headers. It processes payloads at only 100 MB/s; age-payload.ts uses

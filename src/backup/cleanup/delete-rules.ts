@@ -9,7 +9,7 @@ import { refused, WardenError } from '../../errors.ts';
 import { guardsAgainst } from '../../retention/apply.ts';
 import type { ClusterPolicy } from '../../retention/types.ts';
 import type { Store } from '../../store/types.ts';
-import { listText } from '../../util/plural.ts';
+import { listText } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 
 export interface DeletionRequest {

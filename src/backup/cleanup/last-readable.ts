@@ -7,7 +7,7 @@ import { expendableBackups } from '../../retention/apply.ts';
 import type { RetentionInput } from '../../retention/types.ts';
 import type { Store } from '../../store/types.ts';
 import { findRecipientMismatch, hasOwnIdentity, probeReadability, type Readability } from '../identity-check.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 
 type Pin = RetentionInput['pins'][number];
 

@@ -7,7 +7,7 @@ import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { StoreFull } from '../../disk/free-space.ts';
 import { readTemporaryBytes, sweepSpools } from '../../disk/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { formatBytes, formatDuration } from '../../util/units.ts';
 
 /** The process of another pod is not visible. A live one writes, or its disk calls time out, within this time. */

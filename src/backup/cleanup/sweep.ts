@@ -11,7 +11,7 @@ import { sweepDrills } from '../../data-dir/drill-directory.ts';
 import { sweepSpools } from '../../disk/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { keptByRetention, omitsStores } from '../orphan-retention.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { askOwner } from './ask-owner.ts';
 import { tidyRecord } from '../../runs/tidy.ts';
 

@@ -9,7 +9,7 @@ import type { RetentionConfig } from '../../config/types.ts';
 import { applyRetention, policyOn } from '../../retention/apply.ts';
 import { describePolicy } from '../../retention/rules.ts';
 import type { RetentionInput, RetentionVerdict, Wait } from '../../retention/types.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { command } from '../../util/quote.ts';
 import { pendingCopiesFor, unintendedCopiesFor } from '../transfer/missing.ts';
 import { createReadablePinner, type ReadableSearch } from './last-readable.ts';

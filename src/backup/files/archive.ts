@@ -9,7 +9,7 @@ import { MAX_FILE_PATHS } from '../../format/manifest.ts';
 import type { StoredFiles } from '../../format/types.ts';
 import { release } from '../../store/release-buffer.ts';
 import { crcHex } from '../../store/spool-reader.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { writeTar } from '../../archive/tar.ts';
 import { FilesReader, type FileObserver, type FileProblem, type ReadLimits } from './read.ts';
 

@@ -8,7 +8,7 @@ import type { StoredFiles } from '../../format/types.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import { targetStoresOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import { archiveFiles, type ArchivedFiles } from './archive.ts';

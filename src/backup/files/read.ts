@@ -6,7 +6,7 @@ import { constants, type BigIntStats } from 'node:fs';
 import { lstat, open, readdir, readlink, realpath, type FileHandle } from 'node:fs/promises';
 import { join, sep } from 'node:path';
 import type { TarEntry } from '../../archive/tar.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { errnoOf } from '../../util/errno.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { formatBytes } from '../../util/units.ts';

@@ -10,7 +10,7 @@ import type { TarEntry } from '../../archive/tar.ts';
 import { refused, type WardenError } from '../../errors.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { ignoreErrno } from '../../util/errno.ts';
-import { shortList } from '../../util/plural.ts';
+import { shortList } from '../../util/words.ts';
 import { READ_LIMITS } from './read.ts';
 import { refuseSpecialFile } from '../../disk/special-file.ts';
 

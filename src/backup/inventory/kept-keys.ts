@@ -6,8 +6,8 @@ import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
 import type { NeededKey } from '../../format/types.ts';
 import { nameOf } from '../../kubernetes/encryption/needed-keys.ts';
 import { longestKeptMs, policyOn } from '../../retention/apply.ts';
-import { maximum } from '../../util/arrays.ts';
-import { plural } from '../../util/plural.ts';
+import { maximum } from '../../util/values.ts';
+import { plural } from '../../util/words.ts';
 import type { BackupLimit } from './limits.ts';
 import { runAdvisory } from '../advisory.ts';
 

@@ -5,7 +5,7 @@ import { type Backup, isProved } from '../../catalog/types.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import type { Manifest } from '../../format/types.ts';
 import { newerSchema, type Versioned } from '../../mvcc/schema.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 
 export interface BackupLimit {

@@ -11,8 +11,8 @@ import { coverage, type RevisionRange } from '../../changes/segments/segments.ts
 import { isEmptyPolicy, reasonsByRule } from '../../retention/rules.ts';
 import { policyOn } from '../../retention/apply.ts';
 import type { ClusterPolicy, RetentionBackup } from '../../retention/types.ts';
-import { maximum } from '../../util/arrays.ts';
-import { plural } from '../../util/plural.ts';
+import { maximum } from '../../util/values.ts';
+import { plural } from '../../util/words.ts';
 import { baseBackupsOf } from './change-log.ts';
 
 interface ListedBackup {

@@ -8,7 +8,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { Store } from '../../store/types.ts';
 import { reviewIdentity } from '../identity-check.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { breakBefore, newestChangeOf } from './change-log.ts';
 import { type BackupInventory, inventoryOf, type InventoryOptions, reviewLimits, verificationPolicy } from './inventory.ts';
 import { type LastListing, readLastListing, saveListing } from './last-listing.ts';

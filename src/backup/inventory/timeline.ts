@@ -4,7 +4,7 @@ import { type Catalog, isProved } from '../../catalog/types.ts';
 import { timeOfId } from '../../format/ids.ts';
 import { combineDays, type RunDay, startOfDay } from '../../runs/day.ts';
 import type { RecordedDays } from '../../runs/read-days.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { DAY_MS } from '../../util/units.ts';
 
 export const TIMELINE_DAYS = 90;

@@ -9,7 +9,7 @@ import { withChangesStores } from '../../changes/cluster-changes.ts';
 import { listSegments } from '../../changes/segments/segments.ts';
 import type { JobContext } from '../../context.ts';
 import type { Store } from '../../store/types.ts';
-import { poll, AGAIN } from '../../util/polling.ts';
+import { poll, AGAIN } from '../../util/waiting.ts';
 import { type StoresContext, askStore } from './in-stores.ts';
 
 export interface StoredWrite {

@@ -1,5 +1,5 @@
 /** Loads the signing key, and warns if a backup has less protection than earlier ones or than its configuration suggests. */
-import { unshiftAll } from '../../util/arrays.ts';
+import { unshiftAll } from '../../util/values.ts';
 import { lapsesOf } from '../../catalog/safeguards.ts';
 import { loadSigner } from '../../catalog/signing.ts';
 import { hostFileNoteOf } from '../../config/load/default-file.ts';

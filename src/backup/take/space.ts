@@ -3,7 +3,7 @@ import { asError, WardenError } from '../../errors.ts';
 import { withBackupHeadroom } from '../../platform/headroom/rule.ts';
 import { type MeasuredDisk, measureDisk, StoreFull, withoutHeadroom } from '../../disk/free-space.ts';
 import type { Store } from '../../store/types.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { succeeds } from '../../util/waiting.ts';
 import type { FreeSpaceRequest } from '../cleanup/free-space.ts';
 import { blameTemporaryFiles, removeIdleLeftovers } from '../cleanup/leftovers.ts';

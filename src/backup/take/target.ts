@@ -2,7 +2,7 @@
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { Candidate } from '../../etcd/types.ts';
 import { dataKey } from '../../format/object-keys.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { storesText } from '../../util/names.ts';
 import type { SnapshotTarget } from './snapshot/member-snapshot.ts';
 import { checkSpool, neededBytes } from './stores/spool-directory.ts';

@@ -31,7 +31,7 @@ import { abortAfter } from '../../util/timeouts.ts';
 import { confirmStored } from '../take/stores/confirm.ts';
 import { copyFiles, lacksFiles } from '../files/copy.ts';
 import { prepareSpoolDirectory } from '../take/stores/spool-directory.ts';
-import { tryParseJson } from '../../util/fallback.ts';
+import { tryParseJson } from '../../util/values.ts';
 import { copyFacts, missingChecksOf } from './copy-facts.ts';
 import { copySegments, type SegmentCopyLine } from './copy-segments.ts';
 import { hasDamagedBytes, pendingCopiesFor } from './missing.ts';

@@ -4,7 +4,7 @@ import { isEncrypted } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import { pendingSegmentsFor } from '../../changes/pending-segments.ts';
-import { count, listText } from '../../util/plural.ts';
+import { count, listText } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 
 /** The plain data that a store lacks, and does not get. */

@@ -12,7 +12,7 @@ import type { JobContext } from '../../context.ts';
 import { errorDetails, refused } from '../../errors.ts';
 import { withHeadroom } from '../../platform/headroom/rule.ts';
 import type { Store } from '../../store/types.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { type CopyLine, tryCopy, tryGate } from './copy.ts';
 import { copyFacts, hasOtherCluster, listMissingAcceptances, missingChecksOf } from './copy-facts.ts';
 import { copySegments, type SegmentCopyLine } from './copy-segments.ts';

@@ -5,7 +5,7 @@
 import { refused } from '../../errors.ts';
 import { hasLostRestoredData } from '../../format/backup-warnings.ts';
 import type { Manifest } from '../../format/types.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import { countsFor, newestFor } from '../choice.ts';
 import { type Backup, type Catalog, isImported } from '../types.ts';

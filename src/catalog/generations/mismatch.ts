@@ -1,5 +1,5 @@
 /** Explains why the backups of the running cluster do not count as those of the accepted one, and what to do. */
-import { capitalize } from '../../util/capitalize.ts';
+import { capitalize } from '../../util/words.ts';
 import { clusterText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import { newestAcceptedBackup } from '../choice.ts';

@@ -5,10 +5,9 @@
  */
 import { timeOfId } from '../../format/ids.ts';
 import type { Manifest } from '../../format/types.ts';
-import { maximum, pushAll } from '../../util/arrays.ts';
+import { maximum, partitionPoint, pushAll } from '../../util/values.ts';
 import { monthOfName } from '../../util/month-names.ts';
 import { DAY_MS } from '../../util/units.ts';
-import { partitionPoint } from '../../util/values.ts';
 
 /** Copies of large files finish minutes apart. */
 const COPY_WINDOW_MS = 10 * 60_000;

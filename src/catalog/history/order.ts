@@ -3,8 +3,7 @@
  * a lower revision means older data. Where timestamps contradict that order, src/catalog/history/time-uncertainty.ts determines which of
  * them are uncertain.
  */
-import { maximum, minimum, pushAll } from '../../util/arrays.ts';
-import { compareBigints } from '../../util/values.ts';
+import { compareBigints, maximum, minimum, pushAll } from '../../util/values.ts';
 import { withTimeBounds, type TimeBounded } from './time-uncertainty.ts';
 import { isImported, type Backup } from '../types.ts';
 

@@ -7,7 +7,7 @@ import { packManifest } from '../../format/packed-manifest.ts';
 import { queryStores } from '../../store/grace-period.ts';
 import type { ObjectInfo, Store } from '../../store/types.ts';
 import { backoffMs } from '../../util/backoff.ts';
-import { poll, AGAIN } from '../../util/polling.ts';
+import { poll, AGAIN } from '../../util/waiting.ts';
 import { dateAfterStoredChecks, type FactContext, type FactOutcome, writeCheck } from '../facts.ts';
 import type { Backup } from '../types.ts';
 

@@ -4,7 +4,7 @@ import { FACT_MAX_BYTES } from '../../format/facts.ts';
 import { MANIFEST_READ_BYTES } from '../../format/manifest.ts';
 import { backupPrefix, checksPrefix, parseKey } from '../../format/object-keys.ts';
 import type { CallOptions, Refusal, Store } from '../../store/types.ts';
-import { unshiftAll } from '../../util/arrays.ts';
+import { unshiftAll } from '../../util/values.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { Clearance } from './clearance.ts';

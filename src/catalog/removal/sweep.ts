@@ -9,7 +9,7 @@ import { timeOfId } from '../../format/ids.ts';
 import { dataKey, manifestKey, parseKey } from '../../format/object-keys.ts';
 import { unpackManifest } from '../../format/packed-manifest.ts';
 import type { Store } from '../../store/types.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { isRestorableFrom } from '../choice.ts';
 import { sourcesOf } from '../copies.ts';
 import { hasFilesForOthers } from '../host-files.ts';

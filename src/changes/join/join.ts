@@ -19,7 +19,7 @@ import type { Signer } from '../../format/signatures.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store, StoreNote } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
 import { HOUR_MS } from '../../util/units.ts';
 import { toolName } from '../../version.ts';

@@ -15,7 +15,7 @@ import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { ignoreErrno } from '../../util/errno.ts';
 import { refuseUntrustedLinks } from '../../util/links.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import {
   changesDirectory,
   clusterChangesDirectory,

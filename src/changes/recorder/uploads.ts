@@ -19,7 +19,7 @@ import type { Signer } from '../../format/signatures.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { isErrno } from '../../util/errno.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
 import { Semaphore, semaphoresByName } from '../../util/semaphore.ts';

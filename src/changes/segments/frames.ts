@@ -6,7 +6,7 @@
 import { fingerprintOf } from '../../catalog/history/fingerprints.ts';
 import { WardenError } from '../../errors.ts';
 import { parseFingerprint } from '../../format/history-comparison.ts';
-import { tryParseJson } from '../../util/fallback.ts';
+import { tryParseJson } from '../../util/values.ts';
 
 export interface SegmentHeader {
   readonly schema: number;

@@ -11,7 +11,7 @@ import { withWarnings } from '../output/json.ts';
 import { labelled } from '../output/text.ts';
 import { readDaemonView } from '../status/schedule.ts';
 import type { CommandResult } from '../command.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import type { DoctorInvocation } from './flags.ts';
 import { doctorRunJson, doctorRunText, doctorSummaryOf } from './text.ts';
 

@@ -2,7 +2,7 @@
 import { createReadStream, statSync } from 'node:fs';
 import { addAbortSignal, type Readable } from 'node:stream';
 import { readFailure } from '../../config/load/file-access.ts';
-import { count, times } from '../../util/plural.ts';
+import { count, times } from '../../util/words.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { completeCommand } from '../../suggest/complete.ts';
@@ -19,7 +19,7 @@ import type { Text } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import type { DoctorInvocation } from './flags.ts';
 import { findingText } from './text.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { permissionHintFor } from '../../util/permission.ts';
 
 const CHUNK_BYTES = 1024 * 1024;

@@ -1,5 +1,5 @@
 /** Implements `changes --summary`: write volume by writer, from the change log or, if there is none, from the live keys. */
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { formatBytes } from '../../util/units.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
 import { type WrittenBy, WriteTally } from '../../inspect/writers/write-tally.ts';

@@ -3,7 +3,7 @@ import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
 import type { KeyValue } from '../../mvcc/key-value.ts';
 import type { Revision } from '../../mvcc/revision.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { printJsonList } from '../output/json.ts';
 import { type Column, printTable } from '../output/table.ts';
 import { type Output, printNote } from '../output/terminal.ts';

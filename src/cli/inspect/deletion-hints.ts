@@ -9,7 +9,7 @@ import type { Keyring } from '../../inspect/keyring.ts';
 import { bracketText } from '../../inspect/revisions.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
-import { count, plural, shortList } from '../../util/plural.ts';
+import { count, plural, shortList } from '../../util/words.ts';
 import { command, optionalFlag } from '../../util/quote.ts';
 import { printNote } from '../output/terminal.ts';
 import type { GetInvocation } from './flags.ts';

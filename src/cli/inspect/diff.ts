@@ -1,6 +1,6 @@
 import { compareManifests } from '../../catalog/history/fingerprints.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { count, plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/words.ts';
 import { formatBytes } from '../../util/units.ts';
 import { usageError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';

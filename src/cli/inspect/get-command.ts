@@ -7,7 +7,7 @@ import { fillsPrefix, Keyring, type UnreadableGroup } from '../../inspect/keyrin
 import type { Owner, SecretPlace } from '../../inspect/objects/owners.ts';
 import { REGISTRY } from '../../kubernetes/resources.ts';
 import { completeCommand } from '../../suggest/complete.ts';
-import { listText, shortList } from '../../util/plural.ts';
+import { listText, shortList } from '../../util/words.ts';
 import { command, optionalFlag } from '../../util/quote.ts';
 import { flagOf } from '../options.ts';
 import { clusterSettings, settingsForFile } from '../selection.ts';

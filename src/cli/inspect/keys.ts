@@ -1,4 +1,4 @@
-import { count, plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/words.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';

@@ -8,7 +8,7 @@ import { DeletionSearch, type RevisionBeforeDeletions } from '../../inspect/revi
 import { displayKey } from '../../inspect/display/text.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import { requestedTimeMs } from '../../restore/choose-backup.ts';
-import { count, plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import { printNote } from '../output/terminal.ts';
 import { getCommand, overwriteText } from './get-command.ts';

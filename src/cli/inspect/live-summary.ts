@@ -1,5 +1,5 @@
 /** Summarizes write volume by writer, based on the live keys. */
-import { count, times } from '../../util/plural.ts';
+import { count, times } from '../../util/words.ts';
 import { formatBytes } from '../../util/units.ts';
 import { WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';

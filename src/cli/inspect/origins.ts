@@ -2,7 +2,7 @@
 import { displayKey, safeLine } from '../../inspect/display/text.ts';
 import { displayPrefix } from '../../inspect/summary.ts';
 import { mergeByKind, mergeByWriter, type Merged, type Origin } from '../../inspect/writers/origin.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { type Column, table } from '../output/table.ts';
 import type { Text } from '../output/text.ts';
 import { nullable } from '../../util/values.ts';

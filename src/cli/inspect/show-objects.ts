@@ -12,7 +12,7 @@ import {
   requireKubernetes,
 } from '../../inspect/objects/registry.ts';
 import { findResourceRanges, type ResourceRange } from '../../inspect/objects/find.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { command, optionalFlag } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
 import { type Output, printNote } from '../output/terminal.ts';

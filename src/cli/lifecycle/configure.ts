@@ -13,7 +13,7 @@ import { actsOnFlag, camelCase, SCOPED_OPTIONS } from '../../config/options/flag
 import { asError, refused, usageError } from '../../errors.ts';
 import { loadProtectedConfig } from '../../installed/inherit-protection.ts';
 import { choosePreference } from '../../installed/preferred-access.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
 import { flagOf } from '../options.ts';
 import { printNote } from '../output/terminal.ts';

@@ -13,7 +13,7 @@ export async function invoke(
   reporter: Reporter,
   signal: AbortSignal,
 ): Promise<CommandResult> {
-  const { withLinkWarnings } = await import('../../util/link-warnings.ts');
+  const { withLinkWarnings } = await import('../../util/links.ts');
   const invocation = invocationOf(request, config, reporter, signal);
   return withLinkWarnings(
     (message) => reporter.warn(message),

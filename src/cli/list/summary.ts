@@ -3,7 +3,7 @@ import { maxAgeFor } from '../../catalog/backup-interval.ts';
 import { newestFor } from '../../catalog/choice.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import type { ClusterSummary } from '../command.ts';
 import { describeLacks } from '../output/backups.ts';

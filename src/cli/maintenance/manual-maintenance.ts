@@ -11,9 +11,9 @@ import type { ClusterState, Plan, Policy, Refusal } from '../../maintenance/plan
 import { isWorthWaiting, totalSettleMs } from '../../maintenance/round.ts';
 import type { ActionResult, MaintainRequest, Observation, RoundResult } from '../../maintenance/types.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import { clusterText } from '../../util/names.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { CommandResult, Invocation } from '../command.ts';

@@ -1,5 +1,5 @@
 /** Formats a maintenance plan for `--dry-run`, the confirmation prompt and `status`. */
-import { count, plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/words.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import { contentText } from '../../maintenance/planner/live-data.ts';

@@ -13,7 +13,7 @@ import { fields, indented, printable, type Text } from '../output/text.ts';
 import { chosenCluster, requireStore } from '../selection.ts';
 import { writeTerminationMessage } from '../report-files.ts';
 import type { ONCE_FLAGS } from './flags.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { clusterText } from '../../util/names.ts';
 
 type OnceInvocation = Invocation<typeof ONCE_FLAGS>;

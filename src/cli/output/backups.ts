@@ -8,7 +8,7 @@ import { describeDataLoss, newestDataLossOf } from '../../catalog/generations/em
 import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
 import { hasLapse, isEncrypted, isSigned } from '../../catalog/safeguards.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { command } from '../../util/quote.ts';
 import { pick } from './json.ts';

@@ -1,5 +1,5 @@
 /** Human-readable tables. Scripts use `--json`. */
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { Output } from './terminal.ts';
 import { type Edit, printable, type Text, widthOf, wrap } from './text.ts';

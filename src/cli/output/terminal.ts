@@ -1,7 +1,7 @@
 /** Writes to standard output and standard error. */
 import { fstatSync, statSync } from 'node:fs';
 import { styleText } from 'node:util';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { type Paint, printable } from './text.ts';
 import { exitProcess } from '../../util/runtime/exit.ts';
 

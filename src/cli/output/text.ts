@@ -2,7 +2,7 @@
 import { stripVTControlCharacters } from 'node:util';
 import { eastAsianWidth } from 'get-east-asian-width';
 import { HINT_LABEL } from '../../errors.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 
 /**
  * A string is a paragraph, and an empty string an empty line. A function makes its own line breaks.

@@ -4,7 +4,7 @@ import { ERRORS, usageError } from '../../errors.ts';
 import { timeOfId } from '../../format/ids.ts';
 import type { Doubt, Gap, Interval, StoreGaps } from '../../runs/gaps.ts';
 import { buildReport, type EarlierCheck, type Restore, type RunReport, type SlotCounts } from '../../runs/report.ts';
-import { count, plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/words.ts';
 import { formatDurationShort, parsePeriod, readingsOfPeriod } from '../../util/units.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { type Column, table } from '../output/table.ts';

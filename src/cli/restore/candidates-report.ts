@@ -1,7 +1,7 @@
 /** Formats the candidates from which lost data could be restored, as text and JSON. */
 import { memberText } from '../../util/names.ts';
 import { hostOf } from '../../util/net/host.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { acceptStep, safetyCopy } from '../../restore/plan/survivor.ts';
 import { command } from '../../util/quote.ts';

@@ -1,7 +1,7 @@
 /** Formats what a restore would undo, as text and JSON. */
 import { CONTENT_ERROR_CODES } from '../../boltdb/errors.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { count, listText } from '../../util/plural.ts';
+import { count, listText } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { command as shellCommand } from '../../restore/plan/step.ts';

@@ -14,7 +14,7 @@ import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
 import type { Rollback } from '../../restore/rollback.ts';
 import { type Command, lineOf } from '../../step.ts';
 import type { Store } from '../../store/types.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { pick } from '../output/json.ts';
 import { briefStepsText, indentedCommands } from '../output/steps.ts';

@@ -15,7 +15,7 @@ import type { JsonObject } from '../../kubernetes/types.ts';
 import { MAX_MANIFEST_BYTES, readManifests } from '../../kubernetes/read-yaml.ts';
 import { viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { type EtcdStatefulSet, findEtcdStatefulSet, podOf, unitOf } from '../../platform/statefulset/read.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { command } from '../../util/quote.ts';
 import { type FoundMembers, membersOf, refuseUnstartable, targetsOf } from '../../restore/plan/statefulset/members.ts';
 import { SECRETS_MOUNT_PATH } from '../../restore/plan/statefulset/job-manifest.ts';

@@ -1,5 +1,5 @@
 /** Reports the members of a cluster for `status`. */
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { countChanges, leaderHistoryFile, type LeaderCounts } from '../../daemon/cluster/raft-leader-changes.ts';
 import { hex } from '../../etcd/ids.ts';

@@ -30,7 +30,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { isBackupLockPurpose } from '../../format/stored-texts.ts';
 import { type MaintenanceReport, type QuotaForecast, quotaForecastOf, reportMaintenance } from '../../maintenance/status.ts';
 import { withStores } from '../../store/stores.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { command } from '../../util/quote.ts';
 import { findHidden } from '../hidden-backups.ts';
 import type { Text } from '../output/text.ts';

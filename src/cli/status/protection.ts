@@ -6,7 +6,7 @@ import { generationFor } from '../../catalog/generations/owner.ts';
 import { otherRestoreChoiceOf } from '../../catalog/restore-latest.ts';
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import { memberText } from '../../util/names.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import type { ClusterView } from '../../etcd/types.ts';

@@ -9,7 +9,7 @@ import { verdictOf, worst } from '../../doctor/report.ts';
 import { WardenError } from '../../errors.ts';
 import { readStartAdvice } from '../../init/installed-service.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { formatAgo } from '../../util/units.ts';
 import type { ClusterSummary, CommandResult } from '../command.ts';
 import { chosenCluster } from '../selection.ts';

@@ -2,7 +2,7 @@
 import { discoverAllClusters } from '../../backup/inventory/discovery.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import { discoveryGapsOf, type ScannedCluster } from '../../backup/inventory/discovery-result.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum, nullable } from '../../util/values.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import { watchedName } from '../../config/store-prefix.ts';
@@ -22,7 +22,6 @@ import { nextText } from '../output/steps.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { otherClustersHint } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
-import { nullable } from '../../util/values.ts';
 
 interface Row {
   readonly name: string;

@@ -1,5 +1,5 @@
 /** Parses the JSON file of Google's Application Default Credentials. */
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 
 export interface GoogleCredentials {
   /** Such as `service_account` for a key, `external_account` for federation, or `authorized_user` for a login of gcloud. */

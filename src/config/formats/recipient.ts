@@ -3,7 +3,7 @@
  * age.md. Checking only the encoding avoids loading the cryptographic library at the start of every command.
  */
 import { bech32 } from '@scure/base';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 
 /** Key length by prefix: X25519, and the hybrid of ML-KEM-768 and X25519. */
 const KEY_LENGTHS: ReadonlyMap<string, number> = new Map([

@@ -1,7 +1,7 @@
 /** Parses ed25519 signing keys in the formats of openssl and ssh-keygen. */
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
 import { ED25519, publicKeyLine, RAW_KEY_LENGTH, rawPublicKey, SshFields } from '../../util/ssh-fields.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 
 /** The message says what was expected instead. It never contains any part of a private key. */
 export class UnusableKey extends Error {}

@@ -1,6 +1,6 @@
 /** Parses a store address: a configured name, a directory, `s3://bucket/prefix`, `gs://bucket/prefix` or `azure://container/prefix`. */
 import { resolve } from 'node:path';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 
 export type StoreAddress =
   | { readonly kind: 'name'; readonly name: string }

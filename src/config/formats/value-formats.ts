@@ -1,6 +1,6 @@
 /** Parses and validates option values. */
 import { resolve } from 'node:path';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { checkBucket, checkContainer, isBlobAddress, NAME, NAME_EXPECTED, normalizePrefix } from './store-address.ts';
 import { checkCron, isTimeZone } from './cron.ts';
 import { hasPort, hasScheme, tryParseEndpoint } from './endpoint.ts';

@@ -1,9 +1,8 @@
 /** Builds the configuration of a cluster. */
 import { createPublicKey } from 'node:crypto';
-import { isImageInPod } from '../../util/container.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { isImageInPod, secretKeyHint } from '../../util/container.ts';
+import { orUndefined } from '../../util/values.ts';
 import { maskQuery } from '../../util/net/mask-query.ts';
-import { secretKeyHint } from '../../util/pod-hints.ts';
 import { publicKeyLine, RAW_KEY_LENGTH } from '../../util/ssh-fields.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import { formatDuration } from '../../util/units.ts';

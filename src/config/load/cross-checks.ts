@@ -1,5 +1,5 @@
 /** Checks that need the whole configuration: store locations, flags and environment variables without effect, and file permissions. */
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { howToMakePrivate } from '../../util/permission.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import { azureEndpoint, isGoogleEndpoint } from '../formats/store-address.ts';

@@ -37,7 +37,7 @@ import { nameFor, readStoreChoices, storeAt, type StoreChoice } from './store-se
 import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
 import { unexpandedValuesOf, withUnexpanded } from './unexpanded.ts';
 import { readYaml, type FileContent, type FileSection } from './yaml-file.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { permissionHint } from '../../util/permission.ts';
 import { isStandaloneContainer } from '../../util/container.ts';
 

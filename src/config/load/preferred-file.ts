@@ -2,7 +2,7 @@
  * Lets one printed command work on hosts with and without a configuration. Its flags describe the stores and the keys,
  * and a variable names the file that they stand for. The file has more: a profile, a proxy, a signing key, other stores.
  */
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { parseStoreAddress } from '../formats/store-address.ts';
 import { flagOptions } from '../options/flags.ts';
 import { envNameOfFlag } from '../options/option.ts';

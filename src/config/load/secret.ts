@@ -4,11 +4,10 @@
  */
 import { dirname, join, resolve } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { isImageInPod } from '../../util/container.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { isImageInPod, secretKeyHint } from '../../util/container.ts';
+import { orUndefined } from '../../util/values.ts';
 import { withoutLineBreaks } from '../../util/line-breaks.ts';
 import { howToMakePrivate, isDenied, permissionHintFor } from '../../util/permission.ts';
-import { secretKeyHint } from '../../util/pod-hints.ts';
 import type { SecretValidator } from '../formats/secret-validators.ts';
 import type { Origin } from '../options/option.ts';
 import type { Secret, SecretSource } from '../values.ts';

@@ -7,7 +7,7 @@ import type { DaemonSettings } from '../../etcd/coordination/leased-key.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import { samplesFile } from '../../maintenance/samples.ts';
 import type { UnsentProblems } from '../../notify/types.ts';
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import { BackupSchedule, type ScheduleStatus } from './backup-schedule.ts';
 import type { StoredBackups } from './post-backup/stored-backups.ts';
 import { PostBackupTasks } from './post-backup/tasks.ts';

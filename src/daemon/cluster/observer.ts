@@ -25,7 +25,7 @@ import type { SamplesFile } from '../../maintenance/samples.ts';
 import type { Samples } from '../../maintenance/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Metrics } from '../../telemetry/metrics.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterContext } from './context.ts';
 

@@ -7,7 +7,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { RecordingFacts } from '../../doctor/assessment/facts.ts';
 import { WardenError } from '../../errors.ts';
 import { retryDelayMs } from '../clock.ts';
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import type { ClusterContext } from './context.ts';
 import type { Submitted } from '../jobs/queue.ts';
 import { isActive } from './leader-election.ts';

@@ -4,7 +4,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { WardenError, withRetryNote } from '../../errors.ts';
 import { isArchivedResult } from '../../verify/drill-summary.ts';
 import type { VerifyLine } from '../../verify/verify.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
 import { ScheduledTask } from './slots.ts';

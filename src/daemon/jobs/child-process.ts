@@ -8,7 +8,7 @@ import { hungText, type StuckProcess, stuckProcessText } from '../../disk/stuck-
 import { type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { clusterText } from '../../util/names.ts';
-import { networkEnvironment } from '../../util/net/environment.ts';
+import { networkEnvironment } from '../../util/net/proxy.ts';
 import { MEMORY_FLAGS } from '../../util/runtime/memory-flags.ts';
 import { CHILD_MAIN } from '../child-main-path.ts';
 import { BUILD_ID } from './build-id.ts';

@@ -11,7 +11,7 @@ import type { AbandonedJobs, DiskMonitor, ProbeDisk } from './hung-disks.ts';
 import type { JobExecutor } from './queue.ts';
 import { NO_CLUSTER, type JobRequest, type JobKind } from './registry.ts';
 import { disksOf, type OpenProcess, type ProcessOptions, RecorderPool, WorkerPool } from './process-pools.ts';
-import { networkEnvironment } from '../../util/net/environment.ts';
+import { networkEnvironment } from '../../util/net/proxy.ts';
 
 /** What the daemon knows about hung disks and processes. */
 export interface HangTrackers {

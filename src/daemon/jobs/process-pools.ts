@@ -5,9 +5,9 @@ import { resolve } from 'node:path';
 import { clusterChangesDirectory } from '../../changes/recorder-state.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { type Mount, mountOf } from '../../util/mounts.ts';
-import { networkEnvironment } from '../../util/net/environment.ts';
+import { networkEnvironment } from '../../util/net/proxy.ts';
 import { BUILD_ID } from './build-id.ts';
 import {
   type ChildOptions,

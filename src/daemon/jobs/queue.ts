@@ -10,7 +10,7 @@ import type { ProgressEvent } from '../../context.ts';
 import { WardenError, asError, type ErrorCode } from '../../errors.ts';
 import { codeLabel, type Metrics } from '../../telemetry/metrics.ts';
 import type { Clock } from '../clock.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { JOBS, type JobRequest, type JobResult, type Lane, type JobKind } from './registry.ts';
 
 export type Outcome = { readonly ok: true; readonly result: unknown } | { readonly ok: false; readonly error: WardenError };

@@ -5,7 +5,7 @@ import { asError } from '../../errors.ts';
 import { optional, record, text } from '../../format/json-readers.ts';
 import { readNotices, type SentNotice } from '../../notify/sent-notice.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { Clock } from '../clock.ts';
 import type { StateFile } from '../../disk/state-file.ts';

@@ -13,7 +13,7 @@ import { fallbackDelayMsOf } from '../../etcd/cluster/known-members-file.ts';
 import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
 import { decodeNotices, readNotices, type SentNotice } from '../../notify/sent-notice.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { clusterStateFile } from '../cluster/state-files.ts';
 
 /** Without quorum, a request would otherwise delay the notification by the full request timeout. */

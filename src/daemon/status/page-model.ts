@@ -10,14 +10,13 @@ import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import type { PageCluster, PageDay, PageEtcd, PageJob, PageMember, PageModel, PageStore } from '../../http/page/model.ts';
 import { lacksCopies } from '../../http/page/summary.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
-import { maximum } from '../../util/arrays.ts';
+import { compareNames, maximum } from '../../util/values.ts';
 import { DAY_MS } from '../../util/units.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import type { DrillStatus } from '../cluster/drill-schedule.ts';
 import { assessStatus, worstFirst } from './findings.ts';
 import { isListing } from './readiness.ts';
 import { isMinorJob, type JobView } from '../jobs/queue.ts';
-import { compareNames } from '../../util/values.ts';
 
 export interface PageParts {
   readonly version: string;

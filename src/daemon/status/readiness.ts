@@ -3,7 +3,7 @@
  * and no cluster is out of space or has members with different data.
  */
 import { clusterText } from '../../util/names.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { Assessment } from '../../doctor/assessment/assess.ts';
 import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';

@@ -13,7 +13,7 @@ import type { EtcdInstance } from '../../platform/instances/types.ts';
 import type { Step } from '../../step.ts';
 import { COMPOSE_TUTORIAL } from '../../util/container.ts';
 import { memberText } from '../../util/names.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { compareNames } from '../../util/values.ts';
 import { locationOf } from '../rolling/command-builders.ts';
 import { logCommand, restoreSteps, startCommands, startStep } from './recover.ts';

@@ -6,7 +6,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { WantedCluster } from '../../platform/instances/match.ts';
 import { findDataDirOnSameDevice } from '../../platform/shared-device.ts';
 import { withStores } from '../../store/stores.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import type { CheckContext, Finding } from '../types.ts';
 import { findEphemeralStores } from './ephemeral-stores.ts';
 import { hiddenBackupsFinding } from './hidden-backups.ts';

@@ -13,7 +13,7 @@ import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { clusterPrefix } from '../../format/object-keys.ts';
 import type { Store } from '../../store/types.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import { DAY_MS, formatBytes } from '../../util/units.ts';
 import { listCommandOf } from '../../suggest/store-flags.ts';

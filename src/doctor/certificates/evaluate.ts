@@ -3,7 +3,7 @@ import { K3S, RKE2 } from '../../platform/rancher.ts';
 import { memberLocation, type Step } from '../../step.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import { canonicalHostOf } from '../../util/net/host.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import { DAY_MS, formatDurationShort } from '../../util/units.ts';
 import type { CertificateKind, Finding } from '../types.ts';

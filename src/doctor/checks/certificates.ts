@@ -4,8 +4,8 @@ import { credentialsOf } from '../../etcd/client/credentials.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { JobContext } from '../../context.ts';
-import { minimum } from '../../util/arrays.ts';
-import { plural } from '../../util/plural.ts';
+import { minimum } from '../../util/values.ts';
+import { plural } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import {
   autoTlsPortsOf,

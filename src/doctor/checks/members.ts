@@ -6,7 +6,7 @@ import { isUnknown, reachHint, unknownText, votersOf } from '../../etcd/cluster/
 import type { ClusterView } from '../../etcd/types.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { memberText } from '../../util/names.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { diskLimitsOf, evaluateDisks, readMemberDisks } from '../disks.ts';
 import { findLocalMembers, type LocalMembers } from '../local-members.ts';
 import { certainOf, conditionsOf } from '../members/evaluate.ts';

@@ -13,7 +13,7 @@ import { caveatTexts } from '../../maintenance/observe/caveats.ts';
 import { type MaintenanceReport, quotaForecastOf } from '../../maintenance/status.ts';
 import type { Step } from '../../step.ts';
 import { codesNeeding } from '../../telemetry/findings/findings.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';

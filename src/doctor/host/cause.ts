@@ -9,7 +9,7 @@ import { neededRelease, versionOfImage } from '../../platform/start/version.ts';
 import { type Step, stepLine } from '../../step.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { hostOf } from '../../util/net/host.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { putManifestBack } from '../../platform/static-pods.ts';
 import { command } from '../../util/quote.ts';
 import { formatDurationShort } from '../../util/units.ts';

@@ -4,7 +4,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { logFilesOf } from '../../platform/service/logs.ts';
 import { memberLocation, type Step } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import type { HostFacts, Peer, Peers } from './types.ts';
 

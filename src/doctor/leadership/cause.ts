@@ -10,7 +10,7 @@
  * - A leader whose messages were delayed by 2 s lost leadership, and counted no late heartbeat.
  */
 import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { type ElectionCount, isYoung } from './leader-changes.ts';
 import { quantile } from './histogram.ts';
 import { isSlow, mean, type Span } from './span.ts';

@@ -2,8 +2,8 @@
 import type { FindingCode } from '../../telemetry/findings/findings.ts';
 import { LEADERSHIP_FINDINGS } from '../../telemetry/findings/members.ts';
 import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
-import { maximum, minimum } from '../../util/arrays.ts';
-import { listText, plural, times } from '../../util/plural.ts';
+import { maximum, minimum } from '../../util/values.ts';
+import { listText, plural, times } from '../../util/words.ts';
 import { formatDurationShort, MINUTE_MS } from '../../util/units.ts';
 import type { MetricsSample } from '../metrics-sample.ts';
 import type { Finding } from '../types.ts';

@@ -1,5 +1,5 @@
 /** The leader elections in a log, their causes, and the names of their members. */
-import { maximum, minimum } from '../../util/arrays.ts';
+import { maximum, minimum } from '../../util/values.ts';
 import { formatDurationShort } from '../../util/units.ts';
 
 /** What the log shows around the time of an election. Some of it is logged after the election. */

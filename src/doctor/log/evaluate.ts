@@ -1,7 +1,7 @@
 /** Turns the events in a log into findings, with the commands that fix the cause. */
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { nameText } from '../../util/names.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { command, quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';

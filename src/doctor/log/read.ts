@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import { usageError } from '../../errors.ts';
 import { interruption } from '../../etcd/client/call-errors.ts';
 import { EventReader, type LoggedEvent } from '../../etcd/log/reader.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { reportOf } from '../report.ts';
 import type { Finding, Verdict } from '../types.ts';
 import { openLog, textFormat } from './decode.ts';

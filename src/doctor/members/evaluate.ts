@@ -2,10 +2,9 @@
 import { divergenceText, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { maximum } from '../../util/arrays.ts';
+import { compareNames, maximum } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
 import { formatBytes } from '../../util/units.ts';
-import { compareNames } from '../../util/values.ts';
 import { probedAlarm } from '../assessment/alarms.ts';
 import type { Finding } from '../types.ts';
 import { downgradeMinorOf, downgradeSuffix, releaseOf, reportsDowngrade } from '../upgrade/releases.ts';

@@ -5,7 +5,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import { memberText } from '../../util/names.ts';
-import { count, plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/words.ts';
 import { MINUTE_MS } from '../../util/units.ts';
 import type { Finding } from '../types.ts';
 import { CHANGE_GRACE_MS, type Condition, type MembersObservation, RESTART_GRACE_MS } from './types.ts';

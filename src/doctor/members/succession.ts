@@ -12,7 +12,7 @@ import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { MEMBER_FINDINGS } from '../../telemetry/findings/members.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import { hostOf } from '../../util/net/host.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
 import { disputeFinding, namesOf } from './dispute.ts';

@@ -3,7 +3,7 @@ import { historyBytesOf } from '../../maintenance/planner/live-data.ts';
 import { argsOf, hasEffect, type ManualWork, RECOVERY, recoveryAdviceOf } from '../../maintenance/planner/plan.ts';
 import { freeBytes, isNearQuota, isRelievedByDefrag, safeLimitOf, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { QuotaFacts, QuotaFinding, WardenStep } from './types.ts';

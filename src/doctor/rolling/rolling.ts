@@ -5,7 +5,7 @@ import type { Member } from '../../etcd/types.ts';
 import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { type NewSetting, writtenSettings } from '../../platform/settings.ts';
 import type { Step } from '../../step.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { quote } from '../../util/quote.ts';
 import { findLocalMembers } from '../local-members.ts';
 import { restartHazards, withPrecautions } from '../members/next-restart.ts';

@@ -5,10 +5,9 @@ import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/voters.ts'
 import { bugsOf, bugText } from '../../etcd/known-bugs.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import type { UsedSettings } from '../../platform/settings.ts';
-import { maximum, minimum } from '../../util/arrays.ts';
+import { compareNames, maximum, minimum } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
-import { listText, plural } from '../../util/plural.ts';
-import { compareNames } from '../../util/values.ts';
+import { listText, plural } from '../../util/words.ts';
 import type { Finding } from '../types.ts';
 import type { Differences, NamedMember } from './membership.ts';
 import {

@@ -4,7 +4,7 @@ import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Member } from '../../etcd/types.ts';
 import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { Step } from '../../step.ts';
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import { findLocalMembers } from '../local-members.ts';
 import { restartHazards, withPrecautions } from '../members/next-restart.ts';
 import { reportOf } from '../report.ts';

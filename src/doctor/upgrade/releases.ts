@@ -3,7 +3,7 @@ import { usageError } from '../../errors.ts';
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { ETCD_BUGS } from '../../etcd/known-bugs.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 
 export interface Target {
   readonly minor: number;

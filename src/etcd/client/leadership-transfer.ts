@@ -1,6 +1,6 @@
 /** Transfers leadership and waits until the members agree on the new leader. */
 import { asError } from '../../errors.ts';
-import { poll, AGAIN } from '../../util/polling.ts';
+import { poll, AGAIN } from '../../util/waiting.ts';
 import { interruption } from './call-errors.ts';
 
 export interface LeadershipTransfer<View> {

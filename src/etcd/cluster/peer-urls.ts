@@ -4,7 +4,7 @@
  */
 import { WardenError } from '../../errors.ts';
 import { isLoopback, parseEndpoint } from '../transport/endpoint.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 
 /**
  * @param text comma-separated URLs

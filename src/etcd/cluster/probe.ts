@@ -20,10 +20,9 @@ import { isProxyList, MemberClient } from '../client/member-client.ts';
 import { compareWithKnown, refuseSeparateClusters } from './separate-clusters.ts';
 import { hasLeader, isVoter, labelOf, leaderOf, onlyLearnersNote, partitionedIn } from './cluster-view.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { orUndefined, pushAll } from '../../util/values.ts';
 import { clusterText, memberText } from '../../util/names.ts';
 import { abortAfter, isTimeUp, raceTimeout, withTimeout } from '../../util/timeouts.ts';
-import { orUndefined } from '../../util/fallback.ts';
 import { detectDivergence } from './divergence-probe.ts';
 import { type Fallback, findKnownMembers } from './known-members.ts';
 

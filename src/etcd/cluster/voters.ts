@@ -1,5 +1,5 @@
 /** Shared rules about members: which vote, which are healthy, which lag, which can lead next, and which are down. Pure. */
-import { count, plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/words.ts';
 import { hex } from '../ids.ts';
 import type { ClusterView, Member, MemberError, Stray } from '../types.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { AGAIN, poll, type PollOptions } from '../../util/polling.ts';
+import { AGAIN, poll, type PollOptions } from '../../util/waiting.ts';
 import { command } from '../../util/quote.ts';
 import { LOG_MESSAGES, type Logger } from '../../telemetry/logger.ts';
 import type { Coordination, Lock, LockResult } from './coordination.ts';

@@ -5,9 +5,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
-import { tryParseJson } from '../../util/fallback.ts';
+import { isRecord, tryParseJson } from '../../util/values.ts';
 import { withTimeout } from '../../util/timeouts.ts';
-import { isRecord } from '../../util/values.ts';
 import { upstreamMessage } from '../error-causes.ts';
 import { hex } from '../ids.ts';
 import type { Attempt } from '../kv/endpoint-link.ts';

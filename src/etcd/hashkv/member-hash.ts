@@ -2,7 +2,7 @@
  * Requests the hash of one member's data (HashKV). The member applies no writes until it has read all its data, and it
  * continues even if the caller aborts.
  */
-import { poll, AGAIN } from '../../util/polling.ts';
+import { poll, AGAIN } from '../../util/waiting.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { refused, WardenError } from '../../errors.ts';

@@ -4,7 +4,7 @@
  */
 import { asError, WardenError } from '../../errors.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { keysDenied, isTokenRejected } from '../client/call-errors.ts';
 import { LEASE_TTL, RANGE_PAGE, TXN } from '../transport/codecs.ts';
 import { FailoverClient } from './failover-client.ts';

@@ -1,7 +1,7 @@
 /** Reads a range of keys in order, in pages that limit what etcd loads for each request. */
 import { WardenError } from '../../errors.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { isTooLargeError } from '../error-causes.ts';
 import type { PageRequest, RangePage } from '../transport/codecs.ts';
 

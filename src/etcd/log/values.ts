@@ -1,5 +1,5 @@
 /** Parses values in log lines, which may be truncated anywhere. */
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 
 /**
  * Returns the value of the first JSON field with this name. A list or number is returned as text, and an object

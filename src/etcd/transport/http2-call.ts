@@ -5,7 +5,7 @@
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants, type IncomingHttpHeaders } from 'node:http2';
 import { status as Code } from '@grpc/grpc-js';
 import { asError } from '../../errors.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { ContentSocket } from './content-socket.ts';
 import { type Endpoint, hostAndPort } from './endpoint.ts';
 import type { TlsMaterial } from './tls.ts';

@@ -9,9 +9,8 @@ import { checkServerIdentity, type ConnectionOptions, createSecureContext, type 
 import type { ChannelOptions } from '@grpc/grpc-js';
 import { asError, WardenError } from '../../errors.ts';
 import { readCertificates } from '../../config/load/file-access.ts';
-import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../../util/net/ca-certificates.ts';
-import { type CertificateFault, clientCertificateFault } from '../../util/net/client-certificate.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { ALLOW_PARTIAL_CHAIN, type CertificateFault, clientCertificateFault, trustSystemCas } from '../../util/net/certificates.ts';
+import { orUndefined } from '../../util/values.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { ClusterAccess } from '../types.ts';
 import { permissionHintFor } from '../../util/permission.ts';

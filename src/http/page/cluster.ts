@@ -1,8 +1,7 @@
 /** Renders one cluster: a summary row with its state, and the details below it. */
 import { isOutage } from '../../doctor/assessment/outage.ts';
 import type { Verdict } from '../../doctor/types.ts';
-import { capitalize } from '../../util/capitalize.ts';
-import { count, listText, plural, times } from '../../util/plural.ts';
+import { capitalize, count, listText, plural, times } from '../../util/words.ts';
 import { formatBytes } from '../../util/units.ts';
 import { findingList } from './findings.ts';
 import { ago, type Content, exactly, formatSpan, html, type Html, icon, name, tableContent, VERDICT_LABELS } from './html.ts';

@@ -2,7 +2,7 @@
 import type { Finding } from '../../doctor/types.ts';
 import { memberNameOf, type Note, purposeOf, screenLinesOf, type Step, wherePrefix } from '../../step.ts';
 import { findingTextOf } from '../../telemetry/findings/findings.ts';
-import { capitalize } from '../../util/capitalize.ts';
+import { capitalize } from '../../util/words.ts';
 import { commands, html, type Html, icon, prose, VERDICT_LABELS } from './html.ts';
 
 /** @param level the heading level */

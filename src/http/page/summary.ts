@@ -5,9 +5,8 @@ import { verdictOf, worst } from '../../doctor/report.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS, SHORTFALL_TEXT } from '../../telemetry/findings/backups.ts';
 import { FINDINGS, findingTextOf } from '../../telemetry/findings/findings.ts';
-import { listText, plural } from '../../util/plural.ts';
+import { capitalize, listText, plural } from '../../util/words.ts';
 import type { PageCluster, PageModel, PageStore } from './model.ts';
-import { capitalize } from '../../util/capitalize.ts';
 
 export interface PageSummary {
   readonly verdict: Verdict;

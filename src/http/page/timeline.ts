@@ -1,5 +1,5 @@
 /** Renders the last 90 days of backups, as a chart and as text. */
-import { count, plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/words.ts';
 import { formatDay, html, type Html } from './html.ts';
 import type { PageDay } from './model.ts';
 

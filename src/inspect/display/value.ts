@@ -1,10 +1,9 @@
 /** Formats values for a terminal and masks secrets. */
 import { isDeepStrictEqual } from 'node:util';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
-import { tryParseJson } from '../../util/fallback.ts';
-import { count } from '../../util/plural.ts';
+import { isRecord, tryParseJson } from '../../util/values.ts';
+import { count } from '../../util/words.ts';
 import { formatBytes } from '../../util/units.ts';
-import { isRecord } from '../../util/values.ts';
 import {
   encryptionOf,
   isKubernetesProtobuf,

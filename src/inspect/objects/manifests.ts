@@ -6,7 +6,7 @@ import { type ObjectManifest, manifestOf, toYaml } from '../../kubernetes/manife
 import { isFinishedOperation, isRestoreRequest } from '../../kubernetes/apply-warnings.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
 import { yamlComment } from '../../kubernetes/yaml.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import type { DiffSide } from '../diff.ts';
 import { readValues } from '../values.ts';
 import { isKubernetesProtobuf } from '../display/kubernetes.ts';

@@ -3,7 +3,7 @@ import type { Backup } from '../../catalog/types.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { count, plural } from '../../util/plural.ts';
+import { count, plural } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import { displayKey } from '../display/text.ts';
 import type { SameEtcd } from '../same-etcd.ts';

@@ -4,8 +4,7 @@
  */
 import { createDecipheriv } from 'node:crypto';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
-import { orUndefined, tryParseJson } from '../../util/fallback.ts';
-import { startsWith } from '../../util/values.ts';
+import { orUndefined, startsWith, tryParseJson } from '../../util/values.ts';
 import type { Provider } from './configuration.ts';
 
 const [GCM_NONCE, GCM_TAG, CBC_IV, SECRETBOX_NONCE, SECRETBOX_TAG] = [12, 16, 16, 24, 16];

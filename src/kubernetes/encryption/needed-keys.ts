@@ -1,6 +1,6 @@
 /** Describes which encryption keys the values in a backup need. Used by the CLI, the doctor, the status page and restore plans. */
 import type { KubernetesNeeds, NeededKey } from '../../format/types.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 
 /**
  * Merges entries until they fit in a backup manifest.

@@ -7,7 +7,7 @@ import { isStopped } from '../../etcd/cluster/cluster-view.ts';
 import { isDropped, isHang, isUnknown, REACH_HINT, reachHint, unknownText } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import { rateOf } from '../planner/defrag-rate.ts';
 import type { MaintenanceHistory, MemberGauges, MemberState } from '../planner/types.ts';
 import { type MetricsReading, quotaOf } from './metrics-parser.ts';

@@ -16,7 +16,7 @@ import { ownKey, ownRange } from '../../etcd/kv/own-keys.ts';
 import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { PartitionTimer } from '../partition-timer.ts';
 import { hasBacklog, isKubernetesCompacting } from '../planner/compactor.ts';

@@ -1,5 +1,5 @@
 /** Finds the revision to compact to. It is never the latest revision. */
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { ClusterState, Keep, Policy } from './types.ts';
 

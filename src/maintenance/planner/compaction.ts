@@ -1,5 +1,5 @@
 /** Decides whether to compact the history and how far: routinely, on request, or to recover from NOSPACE. */
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, type Decision, isCompacted, isRefused, refusedCheck, type RuleCheck, unlessRefused, type View } from './view.ts';
 import { compactionWaitOf, compacting } from './defragmentation.ts';

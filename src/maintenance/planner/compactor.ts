@@ -1,7 +1,6 @@
 /** Determines who compacts a cluster routinely. etcd-warden does so only if it is told to, or if nobody else does. */
-import { maximum } from '../../util/arrays.ts';
+import { maximum, maxOf } from '../../util/values.ts';
 import { DAY_MS, formatDurationShort, HOUR_MS } from '../../util/units.ts';
-import { maxOf } from '../../util/values.ts';
 import { refusedCheck, type RuleCheck, type View } from './view.ts';
 import { keepText, revisionBefore } from './compaction-target.ts';
 import type { ClusterState, ForeignCompaction, Keep } from './types.ts';

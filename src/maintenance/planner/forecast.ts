@@ -1,5 +1,5 @@
 /** Predicts from its recent growth when a member will reach its quota. */
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { DAY_MS } from '../../util/units.ts';
 import { MIN_RATE_SPAN_MS } from './quota/growth.ts';
 import { freeBytes } from './thresholds.ts';

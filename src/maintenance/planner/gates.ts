@@ -3,10 +3,10 @@
  * all of them. The most important rules come first.
  */
 import { type Affected, bugsOf, bugText, type EtcdBug } from '../../etcd/known-bugs.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { backoffMs } from '../../util/backoff.ts';
 import { memberArgument, memberText } from '../../util/names.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { predictedPauseMs, worstPauseMs } from './defrag-rate.ts';

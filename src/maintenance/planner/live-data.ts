@@ -1,6 +1,6 @@
 /** Determines whether live keys or their history fill a cluster. Compaction removes only history. */
-import { maximum, minimum } from '../../util/arrays.ts';
-import { count } from '../../util/plural.ts';
+import { maximum, minimum } from '../../util/values.ts';
+import { count } from '../../util/words.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { isTooFullInRecovery, safeLimitText, sizesInRecovery } from './thresholds.ts';
 import type { ClusterState, MemberState } from './types.ts';

@@ -1,5 +1,5 @@
 /** Chooses the next step of a round, or explains why there is none. plan.ts then adds commands to the hints. */
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import { requestedCompaction, routineCompaction } from './compaction.ts';
 import { predictedPauseMs } from './defrag-rate.ts';
 import { candidatesAmong, defragmentation, isBloatedLearner, learnerRefusal } from './defragmentation.ts';

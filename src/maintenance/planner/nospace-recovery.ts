@@ -2,7 +2,7 @@
  * NOSPACE recovery: wait for snapshots that are being read, compact, defragment every member that is too full, and
  * disarm. Each step starts only when the previous one has finished.
  */
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import {

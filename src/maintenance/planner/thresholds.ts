@@ -1,5 +1,5 @@
 /** Determines whether a member is near its quota or has too much free space. */
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { AlarmState, ClusterState, MemberState, Policy, Quota } from './types.ts';

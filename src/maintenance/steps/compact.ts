@@ -13,11 +13,10 @@
 import { asError, errorDetails } from '../../errors.ts';
 import { ownKey } from '../../etcd/kv/own-keys.ts';
 import { LOG_MESSAGES } from '../../telemetry/logger.ts';
-import { maximum } from '../../util/arrays.ts';
-import { AGAIN, poll } from '../../util/polling.ts';
+import { maximum } from '../../util/values.ts';
+import { AGAIN, poll, wait } from '../../util/waiting.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { formatBytes } from '../../util/units.ts';
-import { wait } from '../../util/waiting.ts';
 import { isOwnCompaction } from '../planner/compactor.ts';
 import { holdsPages } from '../planner/quota/cut.ts';
 import { pastCutOf } from '../planner/quota/depth.ts';

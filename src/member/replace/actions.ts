@@ -13,8 +13,8 @@ import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.t
 import { membershipChanges } from '../../platform/service/settings-text.ts';
 import { startWatched } from '../../platform/service/start.ts';
 import { Block, type Command, lineOf, type Note, screenLinesOf } from '../../step.ts';
-import { pushAll } from '../../util/arrays.ts';
-import { AGAIN, poll, type PollOptions } from '../../util/polling.ts';
+import { pushAll } from '../../util/values.ts';
+import { AGAIN, poll, type PollOptions } from '../../util/waiting.ts';
 import { command } from '../../util/quote.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { formatDurationShort } from '../../util/units.ts';

@@ -21,7 +21,7 @@ import { cannotSetError, membershipChanges } from '../../platform/service/settin
 import type { EtcdService } from '../../platform/service/types.ts';
 import { givenSettings } from '../../platform/settings.ts';
 import { initialClusterOfPods, type SidecarPod } from '../../platform/sidecar.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { command } from '../../util/quote.ts';
 import { findJoinObstacle } from '../join.ts';
 import { type EditTrial, type Evidence, symptomsOf, symptomsOfLog } from './diagnose.ts';

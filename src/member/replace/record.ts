@@ -12,8 +12,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { hex } from '../../etcd/ids.ts';
 import { readSmallFile, removeSmallFile, replaceSmallFile } from '../../disk/small-file.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import { tryParseJson } from '../../util/fallback.ts';
-import { isRecord } from '../../util/values.ts';
+import { isRecord, tryParseJson } from '../../util/values.ts';
 import type { ReplaceRecord } from './types.ts';
 
 export interface ReplaceRecordStore {

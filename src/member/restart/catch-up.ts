@@ -9,7 +9,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, Member } from '../../etcd/types.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import type { StartWatch } from '../../platform/service/start.ts';
-import { AGAIN, poll } from '../../util/polling.ts';
+import { AGAIN, poll } from '../../util/waiting.ts';
 import { joinProgress } from '../join.ts';
 import { checkDirectly, type DirectResult, findAccessesAt } from './direct-check.ts';
 

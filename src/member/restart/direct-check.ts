@@ -15,7 +15,7 @@ import { listClientUrls } from '../../platform/instances/connection.ts';
 import { usualCertificatesOf } from '../../platform/instances/launch.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import { needsClientCertificate, rehearseHandshake } from '../../platform/start/handshake.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { succeeds } from '../../util/waiting.ts';
 
 // Checks the restarted member at the addresses of its own settings, which the configured connection may not fit. It

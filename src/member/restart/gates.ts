@@ -11,7 +11,7 @@ import { settingOf } from '../../platform/settings.ts';
 import type { StartObstacle } from '../../platform/start/types.ts';
 import { neededRelease } from '../../platform/start/version.ts';
 import { unknownIn } from '../../platform/statefulset/unknown-values.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { formatBytes } from '../../util/units.ts';
 import { gate, type MemberGate } from '../rules.ts';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { changesRoot } from '../../config/scratch-directory.ts';
 import type { Config } from '../../config/types.ts';
 import { findDiskPath } from '../../data-dir/disk.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import { tracePath } from '../../util/path-trace.ts';
 import type { MeasuredDisk } from '../../disk/free-space.ts';

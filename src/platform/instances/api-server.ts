@@ -1,6 +1,6 @@
 /** Finds the Kubernetes API server of this host that uses a given etcd, and the files that the flags of both name. */
 import { basename, isAbsolute, join } from 'node:path';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { givenSettings, settingOf, type UsedSettings } from '../settings.ts';
 import { findInstancesBehindEndpoints } from './endpoints.ts';
 import { readText, viewThrough, WHOLE_HOST } from './files.ts';

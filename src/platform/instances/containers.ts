@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { isObject, listOf, objectOrEmpty, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
-import { tryParseJson } from '../../util/fallback.ts';
+import { tryParseJson } from '../../util/values.ts';
 import { assignmentOf, findEtcdCommand } from './command-line.ts';
 import { listNames, readText, viewThrough, type Volume } from './files.ts';
 import { readLaunch } from './launch.ts';

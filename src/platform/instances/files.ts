@@ -5,7 +5,7 @@ import { isErrno } from '../../util/errno.ts';
 import { isWithin } from '../../util/mounts.ts';
 import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { succeeds } from '../../util/waiting.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import type { FileView } from './types.ts';
 import { decodeText } from '../../util/decode-text.ts';
 

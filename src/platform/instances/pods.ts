@@ -4,7 +4,7 @@ import { isObject, listOf, objectsOf, partOf, textOf } from '../../kubernetes/js
 import type { Container, Pod, Volume as PodVolume, VolumeMount } from '../../kubernetes/objects.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import type { Step } from '../../step.ts';
-import { listText } from '../../util/plural.ts';
+import { listText } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import { parseYaml } from '../settings.ts';
 import { withReferences } from '../statefulset/script.ts';

@@ -4,7 +4,7 @@
  */
 import { readFile, readlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import { settingOf } from '../settings.ts';
 import { assignmentOf, isEtcdBinary, isServer } from './command-line.ts';

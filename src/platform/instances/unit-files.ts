@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { readlink } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename, join } from 'node:path';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import type { SettingsFile } from '../settings.ts';
 import { unknown } from '../statefulset/unknown-values.ts';
 import { exists, isUnreadable, listNames, MAX_FILE_BYTES, readText } from './files.ts';

@@ -7,7 +7,7 @@ import { realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { integer, list, oneOf, optional, record, text } from '../../format/json-readers.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { readText } from '../instances/files.ts';
 import type { EtcdInstance, Launch } from '../instances/types.ts';
 import { configFileOf, type Setting, settingOf } from '../settings.ts';

@@ -3,7 +3,7 @@ import { isAlias, isMap, isScalar, isSeq, type Node, parseDocument, Scalar, YAML
 import { refused, type WardenError } from '../../errors.ts';
 import { NeedsManualSteps } from '../manual-steps.ts';
 import { configFileOf, SECTION_PREFIXES, type UsedSettings, settingOf, variableOf } from '../settings.ts';
-import { tryParseJson } from '../../util/fallback.ts';
+import { tryParseJson } from '../../util/values.ts';
 import { configKeyOf, configValueOf, kindOf } from './config-values.ts';
 
 export interface SettingChange {

@@ -4,10 +4,9 @@ import { connect as connectTls } from 'node:tls';
 import { WardenError } from '../../errors.ts';
 import { lastRunOf } from '../../etcd/log/diagnosis.ts';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
-import { poll, AGAIN } from '../../util/polling.ts';
+import { AGAIN, poll, wait } from '../../util/waiting.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { wait } from '../../util/waiting.ts';
 import { type UsedSettings, settingOf } from '../settings.ts';
 import type { EtcdService } from './types.ts';
 

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { listNames, readText } from '../instances/files.ts';
 import { readUnitFiles, withoutComments } from '../instances/unit-files.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { runTool } from './tools.ts';
 import type { KubeletFacts } from './types.ts';
 

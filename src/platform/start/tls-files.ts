@@ -1,8 +1,8 @@
 /** Reads the certificates and keys that etcd loads when it starts. */
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { tryParseEndpoint } from '../../config/formats/endpoint.ts';
-import { orUndefined } from '../../util/fallback.ts';
-import { isForClients } from '../../util/net/client-certificate.ts';
+import { orUndefined } from '../../util/values.ts';
+import { isForClients } from '../../util/net/certificates.ts';
 import { certificatesIn, isIssuedBy, isNamed } from '../instances/connection.ts';
 import { isMissing, readText } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';

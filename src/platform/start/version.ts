@@ -1,5 +1,5 @@
 /** Compares the release that a member would start with the one that its data or its cluster needs. Pure. */
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 
 /** @returns undefined unless the tag is an etcd version, as in `registry.k8s.io/etcd:3.5.21-0` */
 export function versionOfImage(image: string | undefined): string | undefined {

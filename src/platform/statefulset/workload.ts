@@ -3,7 +3,7 @@ import { usageError } from '../../errors.ts';
 import { partOf, textOf } from '../../kubernetes/json.ts';
 import type { Container, KubernetesObject } from '../../kubernetes/objects.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import { command } from '../../util/quote.ts';
 import { closest } from '../../util/suggestions.ts';
 import { type Kubectl, nameOf } from './kubectl.ts';

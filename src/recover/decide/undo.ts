@@ -1,7 +1,7 @@
 /** Decides `recover --undo`. */
 import { graphOf } from '../../format/succession-graph.ts';
 import type { History } from '../../restore/loss/account/types.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { command as commandOf } from '../../util/quote.ts';
 import { ancestorsOf, isHalfway, mayBeInUse, recordedIn, resumeCommandOf } from './progress.ts';
 import { isDeclared, isNamedIn, wordsOf } from './lost-flag.ts';

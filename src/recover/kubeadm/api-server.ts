@@ -13,7 +13,7 @@ import { unitService } from '../../platform/service/systemd.ts';
 import { givenSettings, parseYaml, settingOf } from '../../platform/settings.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
 import { canonicalHostOf } from '../../util/net/host.ts';
-import { AGAIN, poll } from '../../util/polling.ts';
+import { AGAIN, poll } from '../../util/waiting.ts';
 import { command } from '../../util/quote.ts';
 import type { LocalMember } from '../host/types.ts';
 import {

@@ -17,7 +17,7 @@ import { keyOf, valueOf } from '../../mvcc/key-value.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
 import { liveRecords } from '../../mvcc/state.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
 import { type FileContent, type FileSet, type LazyFileSet, textIn } from './file-sets.ts';
 

@@ -8,7 +8,7 @@ import { textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { exists, readText } from '../../platform/instances/files.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { runBinary } from '../../util/run-binary.ts';
 import { KUBERNETES_DIRECTORY, readKubeconfig } from './client.ts';
 import type { FileContent } from './file-sets.ts';

@@ -5,7 +5,7 @@ import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { ReplaceTask } from '../../member/replace/replace.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
 import { saveWarningsOf } from '../../restore/loss/save-command.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';
 import { checkHost } from '../host/local-member.ts';

@@ -17,7 +17,7 @@ import { locateOldData, locateUndoneData } from '../host/old-data.ts';
 import type { RebuildJournal, SavedJournal } from '../journal.ts';
 import { readWritten, undoSteps, type WrittenSince } from '../undo.ts';
 import { writtenOmissionsOf } from '../writes.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { type HostRun, perform, type PreparedRun, withSaveCommand } from './perform.ts';
 
 export interface PreparedUndo extends PreparedRun {

@@ -13,7 +13,7 @@ import type { Json } from '../../kubernetes/types.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { omissionsOf } from '../../restore/loss/stored.ts';
-import { poll, AGAIN } from '../../util/polling.ts';
+import { poll, AGAIN } from '../../util/waiting.ts';
 import type { Histories, PastPodRun } from '../decide/pods/types.ts';
 import type { BuiltCluster } from '../succession.ts';
 import type { Rebuild } from '../journal.ts';

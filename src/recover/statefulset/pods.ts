@@ -5,7 +5,7 @@ import type { PersistentVolumeClaim, Pod, StatefulSet } from '../../kubernetes/o
 import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';
 import type { EtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import type { PodMember } from '../../restore/plan/statefulset/types.ts';
-import { poll, AGAIN } from '../../util/polling.ts';
+import { poll, AGAIN } from '../../util/waiting.ts';
 import { formatDurationShort } from '../../util/units.ts';
 
 const POLL_MS = 500;

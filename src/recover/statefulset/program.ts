@@ -12,7 +12,7 @@ import { createGzip } from 'node:zlib';
 import { exists } from '../../data-dir/files.ts';
 import { refused, WardenError } from '../../errors.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { UnfitImage } from './helper-pod.ts';
 
 /** The single executable needs only glibc and libstdc++. With Node in the image, the npm package runs on any architecture. */

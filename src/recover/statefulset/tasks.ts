@@ -26,7 +26,7 @@ import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import type { LossAccount, OtherHistory } from '../../restore/loss/account/types.ts';
 import { listStoredData, readStoredCopies } from '../../restore/loss/stored.ts';
 import { isWithin } from '../../util/mounts.ts';
-import { AGAIN, poll } from '../../util/polling.ts';
+import { AGAIN, poll } from '../../util/waiting.ts';
 import { withCluster } from '../context.ts';
 import { historyMarkOf } from '../decide/pods/progress.ts';
 import { findRivalAtStart } from '../decide/pods/recover.ts';

@@ -5,10 +5,9 @@
  * index. Raft elects a leader by the same rule, so no acknowledged write is lost. Revisions cannot decide this: an
  * entry that no majority accepted may have the highest revision.
  */
-import { maximum } from '../../util/arrays.ts';
+import { compareBigints, maximum } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
 import { formatDuration } from '../../util/units.ts';
-import { compareBigints } from '../../util/values.ts';
 import type { DataSource, RankedSources } from './types.ts';
 
 /** @param restored the IDs of the clusters that were restored from these backups */

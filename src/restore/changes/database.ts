@@ -14,7 +14,7 @@ import { inspectScratch } from '../../inspect/scratch.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import type { Store } from '../../store/types.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { command } from '../../util/quote.ts';
 import { createPlainScratch, type PlainScratch, readAhead } from '../build/database/build.ts';
 import { type SourceContext, sourceOfBackup } from '../build/snapshot-source.ts';

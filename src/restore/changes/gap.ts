@@ -9,7 +9,7 @@ import type { JobContext } from '../../context.ts';
 import { refused, type WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { ownKeys } from '../../etcd/kv/own-keys.ts';
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import type { LaterWritesSearch } from './later-writes.ts';
 
 /** What the configuration and the cluster itself show about a change log. */

@@ -19,7 +19,7 @@ import { bugAffecting } from '../../etcd/known-bugs.ts';
 import type { ClusterAccess, MemberHash } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { memberText } from '../../util/names.ts';
-import { AGAIN, poll } from '../../util/polling.ts';
+import { AGAIN, poll } from '../../util/waiting.ts';
 import { compareBigints } from '../../util/values.ts';
 import type { RestoreContext } from '../build/types.ts';
 import { type BackgroundChanges, readBackgroundChanges } from './background-changes.ts';

@@ -5,7 +5,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ListedMember } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { listInstances } from '../../platform/instances/list.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
 import { readDataVersions } from '../disk-clusters.ts';
 import { distinctMembers, isListed } from '../membership.ts';

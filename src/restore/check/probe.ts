@@ -7,7 +7,7 @@ import { SEPARATE_HINT } from '../../etcd/cluster/separate-clusters.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, ListedMember, MemberStatus } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import { AGAIN, poll } from '../../util/polling.ts';
+import { AGAIN, poll } from '../../util/waiting.ts';
 import type { RestoreContext } from '../build/types.ts';
 
 // Probes a restored cluster for everything except hashes, so the probe blocks writes on no member.

@@ -6,7 +6,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, MemberStatus } from '../../etcd/types.ts';
 import { type MetricsReader, openMetrics } from '../../maintenance/observe/metrics.ts';
 import { quotaBytesOf, sufficientQuotaOf } from '../../platform/quota-setting.ts';
-import { maximum, minimum } from '../../util/arrays.ts';
+import { maximum, minimum } from '../../util/values.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { RestoredCheck, RestoredMember } from './types.ts';
 

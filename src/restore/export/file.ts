@@ -10,10 +10,9 @@ import { syncDirectory } from '../../disk/directories.ts';
 import { readFreeBytes } from '../../disk/free-space.ts';
 import { openSpecialFile, type SpecialFile } from '../../disk/special-file.ts';
 import { refused, usageError, WardenError } from '../../errors.ts';
-import { isImageInPod, isOnEmptyDir, SMALLEST_EMPTY_DIR_BYTES } from '../../util/container.ts';
+import { COPY_OUT_HINT, isImageInPod, isOnEmptyDir, SMALLEST_EMPTY_DIR_BYTES } from '../../util/container.ts';
 import { ignoreErrno, isErrno } from '../../util/errno.ts';
 import type { Mount } from '../../util/mounts.ts';
-import { COPY_OUT_HINT } from '../../util/pod-hints.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { ExportSink } from './export.ts';
 

@@ -9,7 +9,7 @@ import { findLocalConnection } from '../../platform/instances/connection.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { setupFor } from '../../platform/platform.ts';
 import { connectionFlags } from '../../suggest/config-flags.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { compareNames } from '../../util/values.ts';
 import { type MemberOptions, patternOf, PLACEHOLDER } from '../build/targets.ts';
 import { memberPlans } from '../plan/members.ts';

@@ -7,7 +7,7 @@ import { FROM_ENVIRONMENT, type NamedSecret } from '../../config/store-secrets.t
 import type { ClusterConfig, Secret } from '../../config/types.ts';
 import { namedSignerOf } from '../../format/signatures.ts';
 import { givenFlags } from '../../suggest/given-flags.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { withQueryPlaceholders } from '../../util/net/mask-query.ts';
 import type { PeerSource } from '../plan/types.ts';
 import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';

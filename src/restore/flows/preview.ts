@@ -1,6 +1,6 @@
 /** Shows what a restore would undo, and which data it would leave out. Nothing is changed. */
 import type { JobContext } from '../../context.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { KeySample } from '../build/database/omitted-keys.ts';
 import { hasPrefixes, isWanted } from '../build/database/records.ts';

@@ -3,7 +3,7 @@ import { findExisting } from '../../data-dir/paths.ts';
 import { WAL_FILE_BYTES } from '../../data-dir/wal.ts';
 import { readFreeBytes } from '../../disk/free-space.ts';
 import { DEFAULT_QUOTA, fillsQuota, parseQuota, quotaBytesOf, sufficientQuotaOf } from '../../platform/quota-setting.ts';
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import { formatBytes } from '../../util/units.ts';
 import { needsRewriting } from '../build/database/build.ts';
 import type { BuildRequest, BuiltDatabase } from '../build/types.ts';

@@ -10,7 +10,7 @@ import { hex } from '../../etcd/ids.ts';
 import { identifyProcessUsing, type UsingProcess } from '../../data-dir/in-use.ts';
 import { historyBroken } from '../../mvcc/errors.ts';
 import { releaseOf } from '../../mvcc/head.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { readAhead } from '../build/database/build.ts';

@@ -5,7 +5,7 @@
  */
 import type { KeyValue } from '../../mvcc/key-value.ts';
 import { BYTES, readBytes, readFields, readInt64, skipValue, VARINT } from '../../mvcc/protobuf.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 
 export interface Put {
   readonly key: Buffer;

@@ -16,7 +16,7 @@ import type { Head } from '../../mvcc/head.ts';
 import { type SnapshotSummary, summarizeSnapshot } from '../build/snapshot-source.ts';
 import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';
 import { diskError } from '../../archive/disk-errors.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { isDenied } from '../../util/permission.ts';
 
 export interface DataDirectory {

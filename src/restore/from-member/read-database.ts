@@ -7,7 +7,7 @@ import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { makeDrillDirectory, PID_FILE } from '../../data-dir/drill-directory.ts';
 import { WardenError } from '../../errors.ts';
 import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { wait } from '../../util/waiting.ts';
 import { databaseOf, readSnapshot } from '../../verify/read-snapshot.ts';
 import { createDatabaseFile } from '../build/database/file.ts';

@@ -1,5 +1,5 @@
 /** Describes data from a damaged member: how it was reconstructed or checked, and how an operator accepts a loss. Pure. */
-import { count, shortList } from '../../util/plural.ts';
+import { count, shortList } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 
 // Describes data that was reconstructed because a member's database is damaged. All fields are JSON-serializable. Pure.

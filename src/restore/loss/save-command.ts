@@ -2,7 +2,7 @@
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { readAttempts } from '../../platform/attempts/read.ts';
 import type { GivenUp, LossAccount } from './account/types.ts';
-import { pushAll } from '../../util/arrays.ts';
+import { pushAll } from '../../util/values.ts';
 import { command } from '../../util/quote.ts';
 
 /** @param keptData completes "writes that ... lacks" */

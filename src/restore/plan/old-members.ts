@@ -5,7 +5,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { manifestPathOf } from '../../platform/static-pods.ts';
 import { memberLocation, noteWith } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { optionalFlag } from '../../util/quote.ts';
 import { compareNames } from '../../util/values.ts';
 import { previousInitialCluster } from '../build/targets.ts';

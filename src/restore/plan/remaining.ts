@@ -4,7 +4,7 @@ import { hex } from '../../etcd/ids.ts';
 import { PLATFORM_TABLE, STOP_PURPOSE } from '../../platform/platform-table.ts';
 import { killPods, RESTART_KUBELET, unparkPods } from '../../platform/static-pods.ts';
 import type { Command, Step } from '../../step.ts';
-import { capitalize } from '../../util/capitalize.ts';
+import { capitalize } from '../../util/words.ts';
 import { described, sequence } from '../../util/script.ts';
 import { kubeadmConfigReminders, settingsToChange } from './configure.ts';
 import { losesTls, LOST_TLS_NOTE } from './members.ts';

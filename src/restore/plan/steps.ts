@@ -4,7 +4,7 @@ import { CONTROL_PLANE, killPods, manifestPathOf, PODS_GONE, startApiServers, st
 import { describeCopies, moveCopiesStep } from '../../platform/instances/pods.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { STAGING_PARENT, STAGING_PREFIX } from '../build/paths.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import { restoreArgv } from './commands.ts';

@@ -5,7 +5,7 @@
 import { basename, dirname } from 'node:path/posix';
 import type { Command } from '../../step.ts';
 import { memberText } from '../../util/names.ts';
-import { count } from '../../util/plural.ts';
+import { count } from '../../util/words.ts';
 import { ANY_ETCD, type BinarySupply, type Survivor } from '../from-member/survivor.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { and, described, pipe } from '../../util/script.ts';

@@ -13,7 +13,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import { COMPOSE_TUTORIAL } from '../../util/container.ts';
-import { tryParseJson } from '../../util/fallback.ts';
+import { tryParseJson } from '../../util/values.ts';
 import { readMounts } from '../../util/mounts.ts';
 import { command } from '../../util/quote.ts';
 import { chooseBuilder } from '../build/builder.ts';

@@ -15,7 +15,7 @@ import {
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { hex } from '../../etcd/ids.ts';
 import { DEFAULT_CLUSTER_ID, isGeneric } from '../../platform/instances/match.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 import { command } from '../../util/quote.ts';
 import {
   DEFAULT_NAME,

@@ -1,6 +1,5 @@
 /** Says what a restore does with leader keys, and warns of the other keys that return with a lease. Pure. */
-import { capitalize } from '../../util/capitalize.ts';
-import { count, plural } from '../../util/plural.ts';
+import { capitalize, count, plural } from '../../util/words.ts';
 import {
   FAILOVER,
   INITIALIZE,

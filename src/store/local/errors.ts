@@ -3,8 +3,7 @@ import { asError, type ErrorCode, WardenError } from '../../errors.ts';
 import { readNearestFreeBytes, StoreFull } from '../../disk/free-space.ts';
 import { errnoMessageOf, errnoOf, isErrno, isSystemError } from '../../util/errno.ts';
 import { deniedHintOf, readDenial } from './denied-hint.ts';
-import { isImageInPod } from '../../util/container.ts';
-import { READ_ONLY_POD_HINT } from '../../util/pod-hints.ts';
+import { isImageInPod, READ_ONLY_POD_HINT } from '../../util/container.ts';
 
 const MEANINGS: Readonly<Record<string, { code: ErrorCode; text: string; hint?: string }>> = {
   ENOENT: { code: 'store-unavailable', text: 'does not exist', hint: 'check whether the directory was removed or its disk was unmounted' },

@@ -9,7 +9,7 @@ import { WardenError } from '../../errors.ts';
 import { NAME, parseKey } from '../../format/object-keys.ts';
 import { clusterText } from '../../util/names.ts';
 import { ignoreErrno } from '../../util/errno.ts';
-import { plural } from '../../util/plural.ts';
+import { plural } from '../../util/words.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { registerDisk, withDiskTimeout } from '../../disk/disk-timeout.ts';

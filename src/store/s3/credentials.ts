@@ -6,7 +6,7 @@ import { sharedFiles, type SharedSettings } from './shared-settings.ts';
 import { readFailure, realFiles } from '../../config/load/file-access.ts';
 import { isInImage } from '../../util/container.ts';
 import { isErrno } from '../../util/errno.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 
 /** A container's network is one hop further from the metadata service than its host. */
 const HOP_LIMIT_NOTE =

@@ -1,6 +1,6 @@
 /** Finds out when the lifecycle rules of a bucket remove our objects. */
 import { GetBucketLifecycleConfigurationCommand } from '@aws-sdk/client-s3';
-import { minimum } from '../../util/arrays.ts';
+import { minimum } from '../../util/values.ts';
 import { DAY_MS } from '../../util/units.ts';
 import type { CallOptions, Expiry, SampleObject } from '../types.ts';
 import type { Bucket } from './bucket.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { loadSharedConfigFiles } from '@smithy/core/config';
 import type { S3StoreConfig } from '../../config/types.ts';
 import type { CaBundle } from '../http-agent.ts';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined } from '../../util/values.ts';
 
 export interface SharedSettings {
   /** Undefined unless the user has named a profile. */

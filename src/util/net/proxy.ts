@@ -1,12 +1,12 @@
-/**
- * Proxy settings from the environment, for object stores and notifications. etcd clients connect directly.
- *
- * NO_PROXY is not standardized. Here a name matches itself and all its subdomains, with or without a leading dot, as in
- * curl. Ports and CIDR ranges work as in Go (`golang.org/x/net/http/httpproxy`). Node matches a name without a leading
- * dot only exactly, and does not support CIDR ranges.
- */
+/** The proxy and CA settings of outgoing connections, from the environment. */
 import { BlockList, isIP } from 'node:net';
 import { withoutBrackets } from './host.ts';
+
+// § Proxy settings from the environment, for object stores and notifications. etcd clients connect directly.
+//
+// NO_PROXY is not standardized. Here a name matches itself and all its subdomains, with or without a leading dot, as in
+// curl. Ports and CIDR ranges work as in Go (`golang.org/x/net/http/httpproxy`). Node matches a name without a leading
+// dot only exactly, and does not support CIDR ranges.
 
 /** Completes a sentence whose subject is a proxy. */
 export const PROXY_NEEDS_NEWER_NODE = `requires Node 24.5 or 22.21, but this is ${process.versions.node}`;
@@ -75,4 +75,48 @@ function isInSubnet(host: string, address: string, bits: string | undefined): bo
   const network = new BlockList();
   network.addSubnet(address, length, type);
   return network.check(host, isIP(host) === 4 ? 'ipv4' : 'ipv6');
+}
+
+/**
+ * The proxy and CA variables of outgoing connections. Those that a command borrows from the service stay out of
+ * `process.env`: kubectl and etcdctl would use the proxy too, and kubeadm would write it into its manifests.
+ */
+export type Variables = Readonly<Record<string, string>>;
+
+export const PROXY_URL_VARIABLES: readonly string[] = ['HTTPS_PROXY', 'https_proxy', 'HTTP_PROXY', 'http_proxy'];
+export const PROXY_VARIABLES: readonly string[] = [...PROXY_URL_VARIABLES, 'NO_PROXY', 'no_proxy'];
+export const CA_VARIABLES: readonly string[] = ['NODE_EXTRA_CA_CERTS', 'SSL_CERT_FILE', 'SSL_CERT_DIR', 'REQUESTS_CA_BUNDLE'];
+export const NETWORK_VARIABLES: readonly string[] = [...PROXY_VARIABLES, ...CA_VARIABLES];
+
+let borrowed: Variables = {};
+
+export function networkEnvironment(): NodeJS.ProcessEnv {
+  return { ...process.env, ...borrowed };
+}
+
+/** Lets this process connect as the service does, unless its own environment says otherwise. */
+export function borrowNetworkVariables(service: Variables, own: NodeJS.ProcessEnv): void {
+  borrowed = lackingNetworkVariablesOf(service, own);
+  if (!isProxyBorrowed()) return;
+  // A host that either of them reaches directly must not go through the borrowed proxy.
+  const exceptions = [own, service].flatMap((env) => env['no_proxy'] || env['NO_PROXY'] || []);
+  if (exceptions.length > 0) borrowed = { ...borrowed, no_proxy: exceptions.join(',') };
+}
+
+export function isProxyBorrowed(): boolean {
+  return PROXY_URL_VARIABLES.some((name) => borrowed[name] !== undefined);
+}
+
+/** An empty variable counts as set, so `HTTPS_PROXY=` connects directly. The exceptions of one proxy do not apply to another. */
+export function lackingNetworkVariablesOf(service: Variables, own: NodeJS.ProcessEnv): Variables {
+  const hasOwnProxy = PROXY_URL_VARIABLES.some((name) => own[name] !== undefined);
+  const hasOwnExceptions = (own['NO_PROXY'] ?? own['no_proxy']) !== undefined;
+  const names = CA_VARIABLES.filter((name) => own[name] === undefined);
+  if (!hasOwnProxy) names.push(...(hasOwnExceptions ? PROXY_URL_VARIABLES : PROXY_VARIABLES));
+  return pickVariables(service, names);
+}
+
+/** Omits empty variables. */
+export function pickVariables(env: NodeJS.ProcessEnv, names: readonly string[]): Variables {
+  return Object.fromEntries(names.flatMap((name) => (env[name] ? [[name, env[name]]] : [])));
 }

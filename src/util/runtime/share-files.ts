@@ -5,9 +5,8 @@
  */
 import type { ChildProcess, IOType } from 'node:child_process';
 import { constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { orUndefined } from '../fallback.ts';
+import { maximum, orUndefined } from '../values.ts';
 import { isShare, mountOf, parseMounts } from '../mounts.ts';
-import { maximum } from '../arrays.ts';
 
 const FIRST_FILE_DESCRIPTOR = 3;
 /** A close without unsent data needs no server. */

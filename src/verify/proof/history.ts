@@ -12,7 +12,7 @@ import { namesIn, sideOf, statusesOf } from '../../etcd/cluster/cluster-view.ts'
 import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.ts';
 import type { Manifest } from '../../format/types.ts';
 import { requireKnownSchema, type Versioned } from '../../mvcc/schema.ts';
-import { maximum } from '../../util/arrays.ts';
+import { maximum } from '../../util/values.ts';
 import { type PastProof, planProof, type ProofPlan } from './policy.ts';
 
 // § Derives the proof history from the stored backups: which members were queried, how long they took, which members

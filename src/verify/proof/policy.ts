@@ -5,7 +5,7 @@
  * write stall would exceed the limit.
  */
 import type { ProofConfig } from '../../config/types.ts';
-import { maximum, minimum } from '../../util/arrays.ts';
+import { maximum, minimum } from '../../util/values.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { hex } from '../../etcd/ids.ts';
 import { REACH_HINT } from '../../etcd/cluster/voters.ts';

@@ -16,8 +16,8 @@ import { readHead } from '../../mvcc/head.ts';
 import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
-import { maximum } from '../../util/arrays.ts';
-import { plural } from '../../util/plural.ts';
+import { maximum } from '../../util/values.ts';
+import { plural } from '../../util/words.ts';
 import type { ProofPlan, Prover } from './policy.ts';
 
 // § Compares a snapshot with the hashes that members report. A single mismatch raises no alarm: the local hash is

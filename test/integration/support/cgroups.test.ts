@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { orUndefined } from '../../../src/util/fallback.ts';
+import { orUndefined } from '../../../src/util/values.ts';
 import { createCgroups, findOwnCgroup } from '../../support/nodes/systemd/cgroups.ts';
 
 test('a run removes its own cgroup, and not that of a run in another PID namespace, whose network has the same PID', async ({ skip }) => {

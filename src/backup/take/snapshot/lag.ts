@@ -2,7 +2,7 @@
 import type { Backup } from '../../../catalog/types.ts';
 import type { ClusterView, MemberStatus } from '../../../etcd/types.ts';
 import { isVoter, knownQuorum, labelOf, statusesOf } from '../../../etcd/cluster/cluster-view.ts';
-import { count } from '../../../util/plural.ts';
+import { count } from '../../../util/words.ts';
 
 export interface LagInput {
   /** The revision of the member's snapshot. */

@@ -24,7 +24,7 @@ import {
 } from '../../../verify/proof/verdict.ts';
 import { type KeyEstimate, prepareProofPlan, proofHistory, unprovableSchema } from '../../../verify/proof/history.ts';
 import { labelOf, type ProofPlan } from '../../../verify/proof/policy.ts';
-import { maximum } from '../../../util/arrays.ts';
+import { maximum } from '../../../util/values.ts';
 import type { AttemptResult } from './attempt.ts';
 
 export interface ProofContext {

@@ -6,7 +6,7 @@ import { ownKeys } from '../../../etcd/kv/own-keys.ts';
 import { keyOf } from '../../../mvcc/key-value.ts';
 import { openRecords } from '../../../mvcc/records.ts';
 import { liveRecords } from '../../../mvcc/state.ts';
-import { count } from '../../../util/plural.ts';
+import { count } from '../../../util/words.ts';
 import type { SnapshotRun } from '../backup-run.ts';
 import type { AttemptResult } from './attempt.ts';
 

@@ -7,8 +7,7 @@ import { createScratch } from '../../../archive/scratch.ts';
 import type { Config } from '../../../config/types.ts';
 import { TEMPORARY_DIRECTORY } from '../../../store/keys.ts';
 import { openLocalStore } from '../../../store/local/store.ts';
-import { withLinkWarnings } from '../../../util/link-warnings.ts';
-import { isRoot } from '../../../util/links.ts';
+import { isRoot, withLinkWarnings } from '../../../util/links.ts';
 import { prepareSpoolDirectory } from './spool-directory.ts';
 
 const SERVICE = 61_003;

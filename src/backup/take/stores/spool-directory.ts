@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { JobContext } from '../../../context.ts';
 import { asError, WardenError } from '../../../errors.ts';
-import { chooseTemporaryDirectory } from '../../../util/link-warnings.ts';
+import { chooseTemporaryDirectory } from '../../../util/links.ts';
 import { makeOwnedDirectory } from '../../../util/owner.ts';
 import { readFreeBytes, requireHeadroom } from '../../../disk/free-space.ts';
 import { withDiskTimeout } from '../../../disk/disk-timeout.ts';

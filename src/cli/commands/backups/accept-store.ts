@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { WardenError, usageError } from '../../../errors.ts';
-import { count } from '../../../util/plural.ts';
+import { count } from '../../../util/words.ts';
 import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({

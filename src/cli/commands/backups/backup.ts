@@ -7,7 +7,7 @@ import type { LoadedConfig } from '../../../config/load/load.ts';
 import type { ClusterConfig } from '../../../config/types.ts';
 import type { LossAccount } from '../../../restore/loss/account/types.ts';
 import { clusterText, memberText } from '../../../util/names.ts';
-import { count, plural } from '../../../util/plural.ts';
+import { count, plural } from '../../../util/words.ts';
 import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { asError, errorDetails, explained } from '../../../errors.ts';
 import { isShortfall, shortfallsOf } from '../../../format/backup-warnings.ts';

@@ -3,7 +3,7 @@ import type { ExportResult, ExportSink } from '../../../restore/export/export.ts
 import type { ExportFile } from '../../../restore/export/file.ts';
 import { possibleSourcesOf } from '../../../catalog/copies.ts';
 import { findAcceptedBackup, laterInMinuteNote } from '../../../catalog/find.ts';
-import { count, shortList } from '../../../util/plural.ts';
+import { count, shortList } from '../../../util/words.ts';
 import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';

@@ -2,7 +2,7 @@ import { loadIdentities } from '../../../archive/age/age.ts';
 import type { ImportLine } from '../../../backup/transfer/import.ts';
 import { errorDetails, type ErrorDetails, explained, usageError } from '../../../errors.ts';
 import { clusterOf, targetStoresOf, withStores } from '../../../store/stores.ts';
-import { count } from '../../../util/plural.ts';
+import { count } from '../../../util/words.ts';
 import { commonExitCode } from '../../output/failure.ts';
 import { type Column, table } from '../../output/table.ts';
 import type { Text } from '../../output/text.ts';

@@ -1,7 +1,7 @@
 import type { PruneLine, PruneResult } from '../../../backup/cleanup/prune.ts';
 import type { ChangesLine } from '../../../changes/remove-segments.ts';
 import { clusterText } from '../../../util/names.ts';
-import { count } from '../../../util/plural.ts';
+import { count } from '../../../util/words.ts';
 import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { RECOMMENDED_FLAGS } from '../../../retention/recommended.ts';

@@ -4,7 +4,7 @@ import { withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 import { signedFactContext } from '../../../catalog/signing.ts';
 import type { Catalog } from '../../../catalog/types.ts';
-import { shortList } from '../../../util/plural.ts';
+import { shortList } from '../../../util/words.ts';
 import { printNote } from '../../output/terminal.ts';
 import { command } from '../../../util/quote.ts';
 

@@ -1,7 +1,7 @@
 import type { UnsignedBackup } from '../../../catalog/sign-existing.ts';
 import { refused } from '../../../errors.ts';
 import { clusterText } from '../../../util/names.ts';
-import { count } from '../../../util/plural.ts';
+import { count } from '../../../util/words.ts';
 import { command } from '../../../util/quote.ts';
 import { FACT_EXIT_CODES } from '../../facts.ts';
 import { YES } from '../../flags.ts';

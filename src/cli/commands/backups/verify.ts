@@ -4,7 +4,7 @@ import { findBackup, idOfManifest, nothingFound, periodOf } from '../../../catal
 import { type OtherRestoreChoice, otherRestoreChoiceOf } from '../../../catalog/restore-latest.ts';
 import type { Backup, Catalog, Anomaly } from '../../../catalog/types.ts';
 import { ERRORS, errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';
-import { pushAll } from '../../../util/arrays.ts';
+import { pushAll } from '../../../util/values.ts';
 import { clusterText } from '../../../util/names.ts';
 import { command } from '../../../util/quote.ts';
 import type { Store } from '../../../store/types.ts';

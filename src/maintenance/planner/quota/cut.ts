@@ -61,7 +61,7 @@
  * step, and evaluates it. This file decides whether the step runs, and notices.ts what operators are told.
  */
 import { MAX_LAG } from '../../../etcd/cluster/voters.ts';
-import { maximum } from '../../../util/arrays.ts';
+import { maximum } from '../../../util/values.ts';
 import { memberText } from '../../../util/names.ts';
 import { compactTo, emergencyTargetOf } from '../compaction-target.ts';
 import { compactorOf } from '../compactor.ts';

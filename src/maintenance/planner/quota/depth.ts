@@ -6,7 +6,7 @@
  * to 11000. With time for another step, the cut tries revision 9000, because the other 10 % should lie before it.
  * Without that time, it counts only on what was measured, and goes to revision 10000.
  */
-import { maximum } from '../../../util/arrays.ts';
+import { maximum } from '../../../util/values.ts';
 import type { ClusterState, CutStep, PastCut } from '../types.ts';
 import { bytesAt, measuredPartOf, type Point, revisionAt } from './growth.ts';
 import { fullestOf, type Pressure, pressureOf } from './pressure.ts';

@@ -1,7 +1,7 @@
 /** Compares the journal of a StatefulSet with what its volumes have now, and orders the steps that are left. */
 import { parseFingerprint } from '../../../format/history-comparison.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
-import { pushAll } from '../../../util/arrays.ts';
+import { pushAll } from '../../../util/values.ts';
 import type { PodRebuildStepName, PodStopName, PodUndoStepName } from '../types.ts';
 import type { HistoryMark, PastPodRun, PodFacts, SetResume, SetShape, SetUndo, Volume, VolumeBefore } from './types.ts';
 import { diskOf, hasWrites, needsNewPvc } from './volumes.ts';

@@ -1,7 +1,7 @@
 /** Recognizes the leader keys that a restore omits, and samples keys for its report. */
 import { compareBytes } from '../../../boltdb/page.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
-import { plural } from '../../../util/plural.ts';
+import { plural } from '../../../util/words.ts';
 
 // Recognizes the leader keys that a restore omits: those that decide an election of Patroni. With their old values, it
 // promotes a node although another is ahead. Pure.

@@ -10,7 +10,7 @@ import { listNames } from '../../../data-dir/set-aside.ts';
 import { removeTree, syncDirectory } from '../../../disk/directories.ts';
 import { isAbandoned, temporaryName } from '../../../disk/temporary-files.ts';
 import { LOCAL_TYPES } from '../../../store/local/identity.ts';
-import { maximum } from '../../../util/arrays.ts';
+import { maximum } from '../../../util/values.ts';
 import { isErrno } from '../../../util/errno.ts';
 import { visitTree } from '../../../util/held-directory.ts';
 import { mountOf, readMounts } from '../../../util/mounts.ts';

@@ -1,5 +1,5 @@
 /** The one account of the writes that a command gives up when it keeps one history. */
-import { count } from '../../../util/plural.ts';
+import { count } from '../../../util/words.ts';
 import type { GivenUp, History, LossAccount, Omission, OtherHistory } from './types.ts';
 
 /** An etcd without any write is at this revision. */

@@ -5,7 +5,7 @@ import type { JsonObject } from '../../../kubernetes/types.ts';
 import { kubectlFor } from '../../../platform/statefulset/hosts.ts';
 import { unitOf } from '../../../platform/statefulset/read.ts';
 import { type Command, noteWith, WHERE_PHRASES } from '../../../step.ts';
-import { plural } from '../../../util/plural.ts';
+import { plural } from '../../../util/words.ts';
 import { command } from '../../../util/quote.ts';
 import { and, described, enclosed, loop, pipe } from '../../../util/script.ts';
 import { memberPlans } from '../members.ts';

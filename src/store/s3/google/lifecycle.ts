@@ -1,5 +1,5 @@
 /** Evaluates Google's lifecycle rules, which have nothing in common with S3's format. All conditions of a rule must match. */
-import { minimum } from '../../../util/arrays.ts';
+import { minimum } from '../../../util/values.ts';
 import { DAY_MS } from '../../../util/units.ts';
 import type { Expiry, SampleObject } from '../../types.ts';
 import { descendantsOf, findElements, type XmlElement } from '../xml.ts';

@@ -1,6 +1,6 @@
 /** Provides the locks, the versions and the expiry of objects at Google, where the requests of S3 do not show them. */
 import { WardenError } from '../../../errors.ts';
-import { pushAll } from '../../../util/arrays.ts';
+import { pushAll } from '../../../util/values.ts';
 import { DAY_MS } from '../../../util/units.ts';
 import type { CallOptions, Expiry, ObjectVersion, SampleObject, Versions } from '../../types.ts';
 import type { Bucket } from '../bucket.ts';

@@ -1,7 +1,7 @@
 /** Reads the settings of a bucket at Google. All of them need the same permission. */
 import { GetBucketPolicyCommand, GetBucketVersioningCommand } from '@aws-sdk/client-s3';
 import { WardenError } from '../../../errors.ts';
-import { orUndefined } from '../../../util/fallback.ts';
+import { orUndefined } from '../../../util/values.ts';
 import type { Bucket } from '../bucket.ts';
 import { querySetting } from '../query-setting.ts';
 import { parseXml } from '../xml.ts';

@@ -3,7 +3,7 @@ import { Compute, gcpMetadata, GoogleAuth, type AuthClient } from 'google-auth-l
 import type { GoogleCredentials } from '../../../config/formats/google-credentials.ts';
 import type { GsStoreConfig } from '../../../config/types.ts';
 import { WardenError } from '../../../errors.ts';
-import { orUndefined } from '../../../util/fallback.ts';
+import { orUndefined } from '../../../util/values.ts';
 import { findCredentials, readCredentials } from './credentials.ts';
 import { noCredentials, tokenFailure, type TokenSource } from './token-failure.ts';
 import { withTokenRequests, type TokenRequests } from './token-requests.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { orUndefined, tryParseJson } from './fallback.ts';
+import { orUndefined, tryParseJson } from './values.ts';
 
 test('work that throws has no result', () => {
   expect(orUndefined(() => decodeURIComponent('%41'))).toBe('A');

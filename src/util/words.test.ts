@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { count, plural, times } from './plural.ts';
+import { count, plural, times } from './words.ts';
 
 test('only one is singular, also as a bigint', () => {
   expect([0, 1, 1n, 2n ** 63n].map((number) => count(number, 'key'))).toEqual(['0 keys', '1 key', '1 key', '9223372036854775808 keys']);

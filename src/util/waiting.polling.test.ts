@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { AGAIN, poll } from './polling.ts';
+import { AGAIN, poll } from './waiting.ts';
 
 const OPTIONS = { timeoutMs: 60_000, intervalMs: 1, signal: new AbortController().signal };
 

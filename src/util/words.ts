@@ -1,4 +1,6 @@
-/** Makes words agree with a number. */
+/** Makes words agree with a number and with their place in a sentence. */
+
+// § Makes words agree with a number.
 
 /** Returns `key` for 1, and otherwise `keys`. Irregular nouns, verbs and phrases give both forms. */
 export function plural(number: number | bigint, one: string, many = `${one}s`): string {
@@ -24,4 +26,8 @@ export function listText(words: readonly string[]): string {
 export function shortList(words: readonly string[], max: number): string {
   const shown = words.slice(0, max).join(', ');
   return words.length > max ? `${shown} and ${words.length - max} more` : shown;
+}
+
+export function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }

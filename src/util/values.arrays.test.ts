@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { maximum, minimum, pushAll, unshiftAll } from './arrays.ts';
+import { maximum, minimum, pushAll, unshiftAll } from './values.ts';
 
 test('lists that are too long for the arguments of a call are appended and compared', () => {
   const numbers = [7];

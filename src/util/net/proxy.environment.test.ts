@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { borrowNetworkVariables, lackingNetworkVariablesOf, networkEnvironment } from './environment.ts';
+import { borrowNetworkVariables, lackingNetworkVariablesOf, networkEnvironment } from './proxy.ts';
 
 const CA = { SSL_CERT_FILE: '/etc/company.pem' };
 const PROXY = { https_proxy: 'http://proxy.example.org' };
