@@ -1,22 +1,23 @@
-/** Calls an object store with a deadline for each attempt, and retries after transient failures. */
-import { awaitStore } from '../disk/awaited-stores.ts';
+/** Calls an object store with a deadline for each attempt, and retries after transient faults. */
 import type { UnexpandedValue } from '../config/load/unexpanded.ts';
+import { awaitStore } from '../disk/awaited-stores.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { backoffMs } from '../util/backoff.ts';
 import { findFamilyMismatch } from '../util/net/address-family.ts';
 import { raceTimeout } from '../util/timeouts.ts';
+import { formatDurationShort } from '../util/units.ts';
+import { wait } from '../util/waiting.ts';
 import { CredentialsFailure } from './credentials-failure.ts';
-import { faultError, retriesFor, TOO_MANY_REQUESTS, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
+import { type DescribeFault, type Diagnosis, type Fault, faultError, isThrottling, retriesFor, TOO_MANY_REQUESTS } from './faults.ts';
 import type { Route } from './http-agent.ts';
-import { readBudget } from './read/budget.ts';
 import { createReadLimiter, type Limiter, type Slot } from './limiter.ts';
-import { RequestQuota } from './read/request-quota.ts';
+import { readBudget } from './read/budget.ts';
 import { maxRetriesIfRefused } from './refused-connections.ts';
 import type { Tuning } from './tuning.ts';
-import { withUnexpandedCause } from './unexpanded-cause.ts';
 import type { UploadWatch } from './upload-watch.ts';
-import { wait } from '../util/waiting.ts';
+
+// § Calls an object store with a deadline for each attempt, and retries after transient failures.
 
 /** A refusal is retried too, because a new role takes effect with a delay, and a busy metadata service looks like none. */
 const MAX_CREDENTIALS_RETRIES = 2;
@@ -188,4 +189,71 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
 /** The code makes the fault transient, so the request is retried. */
 export function truncatedResponseError(missingBytes: number): Error {
   return Object.assign(new Error(`the response ended ${missingBytes} bytes early`), { code: 'ERR_STREAM_PREMATURE_CLOSE' });
+}
+
+// § Starts the error of a request with its likely cause, if a setting of the store contains a literal `${NAME}`.
+
+type Failure = Pick<Diagnosis, 'fault' | 'status'>;
+
+/** Servers reject an unknown key, region or KMS key with any of these. */
+const REJECTIONS: ReadonlySet<Fault> = new Set(['login', 'denied', 'region', 'no-container', 'missing', 'permanent']);
+
+function withUnexpandedCause(error: WardenError, failure: Failure, values: readonly UnexpandedValue[] = []): WardenError {
+  const suspect = values.find(({ option }) => mayCause(option, failure));
+  if (suspect === undefined) return error;
+  return new WardenError(error.code, `${suspect.warning} (${error.message})`, { hint: error.hint, cause: error.cause });
+}
+
+function mayCause(option: string, { fault, status }: Failure): boolean {
+  // Any prefix works, unless a policy allows only certain ones.
+  if (option === 'prefix') return fault === 'denied';
+  if (option === 'endpoint' || option === 'proxy') return status === undefined || fault === 'proxy';
+  return REJECTIONS.has(fault);
+}
+
+// § Keeps ranges from failing a download that one request would have finished. A gateway may allow a number of requests
+// per minute, and fewer concurrent ranges use that up all the same.
+
+/** A job reads this many ranges at once, so it gives them up without waiting for a Retry-After. */
+const MAX_THROTTLED_REQUESTS = 4;
+/** Throttling is attributed to the ranges for this long after the last one. */
+const THROTTLING_WAIT_MS = 2 * 60_000;
+
+class RequestQuota {
+  readonly #location: string;
+  readonly #logger: Logger;
+  readonly #exhausted = new AbortController();
+  #lastRangeMs = -Infinity;
+  #throttledRequests = 0;
+
+  constructor(location: string, logger: Logger) {
+    this.#location = location;
+    this.#logger = logger;
+  }
+
+  /** Aborts after repeated throttling. The store is then no longer read in ranges. */
+  get exhausted(): AbortSignal {
+    return this.#exhausted.signal;
+  }
+
+  recordRange(): void {
+    this.#lastRangeMs = performance.now();
+  }
+
+  recordFailure(diagnosis: Diagnosis): void {
+    if (!this.isWorthWaiting(diagnosis)) return;
+    this.#throttledRequests += 1;
+    if (this.#throttledRequests !== MAX_THROTTLED_REQUESTS) return;
+    this.#logger.warn(
+      { notable: true, status: diagnosis.status },
+      `${this.#location} throttles requests; waiting up to ${formatDurationShort(THROTTLING_WAIT_MS)} for it, and continuing with one request per download`,
+    );
+    this.#exhausted.abort();
+  }
+
+  /** Whether our ranges may have caused this failure of any request, which is then retried beyond `retries`. */
+  isWorthWaiting(diagnosis: Diagnosis): boolean {
+    const hasRecentRanges = performance.now() - this.#lastRangeMs < THROTTLING_WAIT_MS;
+    return hasRecentRanges && diagnosis.fault === 'transient' && isThrottling(diagnosis.status);
+  }
 }

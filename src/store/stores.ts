@@ -2,9 +2,8 @@ import type { ClusterConfig, Config, StoreConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { appendOnly } from './append-only.ts';
-import { withLocalResults } from './local-results.ts';
+import { findResultsDirectory, withLocalResults } from './local-results.ts';
 import type { Store } from './types.ts';
-import { findResultsDirectory } from './results-directory.ts';
 
 interface StoreTools {
   readonly logger: Logger;

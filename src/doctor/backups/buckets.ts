@@ -3,12 +3,10 @@ import { GetBucketVersioningCommand, GetObjectLockConfigurationCommand } from '@
 import type { BucketConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { CallFault } from '../../store/calls.ts';
-import { type Bucket, openBucket } from '../../store/s3/bucket.ts';
-import type { Attempt } from '../../store/s3/calls.ts';
+import { type Attempt, type Bucket, openBucket } from '../../store/s3/bucket.ts';
 import { SETTINGS_PERMISSION } from '../../store/s3/google/hints.ts';
 import { fetchFateOfOldVersions, fetchSettings } from '../../store/s3/google/settings.ts';
-import { removesOldVersions } from '../../store/s3/lifecycle-rule.ts';
-import { lifecycleRequest } from '../../store/s3/lifecycle.ts';
+import { lifecycleRequest, removesOldVersions } from '../../store/s3/lifecycle.ts';
 import { hasInvalidBody } from '../../store/s3/query-setting.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { BucketFacts } from './old-versions.ts';

@@ -5,7 +5,7 @@ import { usageError, WardenError } from '../../errors.ts';
 import { dataKey, indexKey } from '../../format/object-keys.ts';
 import { storesInOrder } from '../../inspect/copies.ts';
 import { requireRevision } from '../../mvcc/state.ts';
-import { startEarlyDownload } from '../../store/read/early-download.ts';
+import { startEarlyDownload } from '../../store/read/read-ahead.ts';
 import type { Store } from '../../store/types.ts';
 import { pushAll } from '../../util/values.ts';
 import { shortList } from '../../util/words.ts';

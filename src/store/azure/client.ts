@@ -1,17 +1,24 @@
-/**
- * Creates the SDK client, and recreates it when a secret or the CA file changes.
- *
- * The SDK's own retries are disabled, because calls.ts counts attempts and sets a deadline for each.
- */
+/** Creates the SDK client, and recreates it when a secret or the CA file changes. */
 import { Agent as HttpAgent } from 'node:http';
 import type { Agent as HttpsAgent } from 'node:https';
-import { AnonymousCredential, ContainerClient, StorageSharedKeyCredential, type StoragePipelineOptions } from '@azure/storage-blob';
+import type { Readable } from 'node:stream';
+import {
+  AnonymousCredential,
+  ContainerClient,
+  newPipeline,
+  type Pipeline,
+  type RestError,
+  type StoragePipelineOptions,
+  StorageSharedKeyCredential,
+} from '@azure/storage-blob';
 import type { AzureStoreConfig } from '../../config/types.ts';
-import { agentOptions, readCaFile, checkProxy, routeOf, TunnelAgent, type Route } from '../http-agent.ts';
-import { watchResponder, type Responder } from '../responder.ts';
-import { resolveAccess, type AzureCredentials, type AzureAccess } from './credentials.ts';
-import { pipelineFor, versionFor } from './api-version.ts';
-import { checkResponses } from './responses.ts';
+import { agentOptions, checkProxy, readCaFile, type Route, routeOf, TunnelAgent } from '../http-agent.ts';
+import { type RawResponse, type Responder, watchResponder } from '../responder.ts';
+import { type AzureAccess, type AzureCredentials, resolveAccess } from './credentials.ts';
+
+// § Creates the SDK client, and recreates it when a secret or the CA file changes.
+//
+// The SDK's own retries are disabled, because container.ts counts attempts and sets a deadline for each.
 
 /** Secret files are re-read after this time, because they may have been rotated. */
 const SECRET_CACHE_TTL_MS = 30_000;
@@ -101,4 +108,77 @@ async function createClient(
   if (credentials.kind === 'sas') return new ContainerClient(`${url}?${credentials.sas}`, pipeline(new AnonymousCredential()));
   const { credentialFor } = await import('./identity.ts');
   return new ContainerClient(url, pipeline(credentialFor(credentials, agent as HttpsAgent)));
+}
+
+// § Selects the API version of requests. The SDK always sends its newest version, which Azure Stack Hub,
+// national clouds and regions that have not been updated yet reject.
+// https://learn.microsoft.com/rest/api/storageservices/previous-azure-storage-service-versions
+
+/** Azure Stack Hub has supported this version since update 2301. */
+const BASE_API_VERSION = '2020-10-02';
+/** The first version with the Cold access tier. */
+const COLD_TIER_API_VERSION = '2021-12-02';
+
+type Factory = Pipeline['factories'][number];
+
+export function versionFor(accessTier: string | undefined): string {
+  return accessTier?.toLowerCase() === 'cold' ? COLD_TIER_API_VERSION : BASE_API_VERSION;
+}
+
+/** Sets the version before the SDK signs a request, because the signature covers it. */
+export function pipelineFor(credential: Parameters<typeof newPipeline>[0], version: string, options: StoragePipelineOptions): Pipeline {
+  const pipeline = newPipeline(credential, options);
+  const factory: Factory = {
+    create: (next) => ({
+      sendRequest(request) {
+        request.headers.set('x-ms-version', version);
+        return next.sendRequest(request);
+      },
+    }),
+  };
+  pipeline.factories.push(factory);
+  return pipeline;
+}
+
+// § Shows each response to the {@link Responder}, whatever the SDK has made of it.
+
+export function checkResponses(pipeline: Pipeline, responder: Responder): Pipeline {
+  pipeline.factories.push({
+    create: (next) => ({
+      async sendRequest(request) {
+        const asked = askedBy(request);
+        const response = await next.sendRequest(request).catch((error: unknown) => {
+          const { response: rejected } = error as Partial<RestError>;
+          if (rejected !== undefined) requireStore(responder, asked, rejected, rejected.headers.toJSON());
+          throw error;
+        });
+        requireStore(responder, asked, response, response.headers.toJson());
+        return response;
+      },
+    }),
+  });
+  return pipeline;
+}
+
+interface SdkResponse {
+  readonly status: number;
+  readonly bodyAsText?: string | null | undefined;
+  readonly readableStreamBody?: NodeJS.ReadableStream | undefined;
+}
+
+function requireStore(responder: Responder, asked: RawResponse['asked'], response: SdkResponse, headers: RawResponse['headers']): void {
+  const { status, bodyAsText, readableStreamBody } = response;
+  try {
+    responder.requireStore({ asked, status, headers, body: bodyAsText ?? undefined });
+  } catch (error) {
+    (readableStreamBody as Readable | undefined)?.destroy();
+    throw error;
+  }
+}
+
+function askedBy({ method, url }: { readonly method: string; readonly url: string }): RawResponse['asked'] {
+  const query = new URL(url).searchParams;
+  if (query.get('comp') === 'list') return 'listing';
+  const isAboutBlob = !query.has('comp') && !query.has('restype');
+  return isAboutBlob && (method === 'GET' || method === 'HEAD') ? 'object' : 'other';
 }

@@ -1,10 +1,12 @@
+/** Calls a container through the Azure SDK. */
+import type { ContainerClient } from '@azure/storage-blob';
 import type { AzureStoreConfig } from '../../config/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import { type Calls, type CallSettings, createCalls, type Target } from '../calls.ts';
 import { normalizePrefix, validKey } from '../keys.ts';
-import type { Tuning } from '../tuning.ts';
-import { createAzureCalls, type AzureCalls } from './calls.ts';
-import { createClients } from './client.ts';
-import { AZURE_TUNING } from './tuning.ts';
+import { type Tuning, TUNING } from '../tuning.ts';
+import { type Clients, createClients } from './client.ts';
+import { describeFault, diagnose } from './faults.ts';
 
 /** Wraps the calls to a container, and maps keys to blob names. */
 export interface Container extends AzureCalls {
@@ -31,3 +33,32 @@ export function openContainer(config: AzureStoreConfig, tools: { readonly logger
   const calls = createAzureCalls(clients, { name, requestTimeoutMs, retries, unexpanded, location, logger: tools.logger, tuning });
   return { ...calls, prefix, accessTier: config.accessTier, nameOf: (key) => prefix + validKey(key), close: () => clients.close() };
 }
+
+// § Calls a container through the Azure SDK.
+
+/** @param abortSignal aborts at the deadline of the attempt */
+export type Attempt<T> = (container: ContainerClient, abortSignal: AbortSignal) => Promise<T>;
+
+interface AzureCalls extends Omit<Calls, 'call'> {
+  call<T>(what: string, attempt: Attempt<T>, settings: CallSettings): Promise<T>;
+}
+
+export function createAzureCalls(clients: Clients, target: Target): AzureCalls {
+  const calls = createCalls(target, {
+    diagnose: (error) => diagnose(error),
+    corrector() {
+      let isRenewed = false;
+      // After a rotation, the old secret or CA fails, and its file may already contain the new one.
+      return async ({ fault }) => (fault === 'login' || fault === 'tls') && !isRenewed && (isRenewed = await clients.renew());
+    },
+    describeFault: (diagnosis, response) => describeFault(diagnosis, response, clients.credentials()),
+    route: () => clients.route(),
+  });
+  return {
+    ...calls,
+    call: (what, attempt, settings) => calls.call(what, async (signal) => attempt(await clients.current(), signal), settings),
+  };
+}
+
+/** Azure allows 50 000 blocks, but the estimated length may be a little too low. */
+export const AZURE_TUNING: Tuning = { ...TUNING, maxParts: 45_000 };

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { faultError } from '../faults.ts';
-import { diagnose } from './faults.ts';
-import { describeFault } from './hints.ts';
+import { describeFault, diagnose } from './faults.ts';
 import type { AzureCredentials } from './credentials.ts';
 
 const NOW = Date.parse('2026-12-21T12:00:00Z');

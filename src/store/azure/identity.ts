@@ -35,7 +35,7 @@ export function credentialFor(credentials: AzureCredentials, agent: HttpsAgent):
         return await (credential ??= createCredential(credentials, agent)).getToken(scopes, options);
       } catch (error) {
         const diagnosis = diagnose(error);
-        // This host has no managed identity, which is the last resort: hints.ts lists the alternatives.
+        // This host has no managed identity, which is the last resort: faults.ts lists the alternatives.
         if (kind === 'managed-identity' && diagnosis.code === 'CredentialUnavailableError') throw error;
         const hint = HINTS[kind] ?? 'check that the managed identity is assigned to this host, and `clientId` of this store';
         throw new CredentialsFailure(`the ${kind.replace('-', ' ')}`, diagnosis, hint, error);
@@ -48,7 +48,7 @@ function createCredential(credentials: AzureCredentials, agent: HttpsAgent): Tok
   if (credentials.kind === 'managed-identity') return managedIdentity(credentials.clientId);
   const host = URL.parse(process.env['AZURE_AUTHORITY_HOST'] ?? '')?.hostname;
   const disableInstanceDiscovery = host !== undefined && !AUTHORITIES.has(host);
-  // calls.ts counts the retries.
+  // container.ts counts the retries.
   const options = { agent, disableInstanceDiscovery, retryOptions: { maxRetries: 0 } };
   if (credentials.kind === 'workload-identity')
     return new WorkloadIdentityCredential({

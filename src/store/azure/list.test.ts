@@ -3,7 +3,7 @@ import { silentLogger } from '../../telemetry/logger.ts';
 import type { ListOptions } from '../types.ts';
 import type { Container } from './container.ts';
 import { listBlobs } from './list.ts';
-import { watchOldVersions } from './old-versions.ts';
+import { watchOldVersions } from './store.ts';
 
 const { signal } = new AbortController();
 

@@ -1,14 +1,17 @@
-/**
- * Accounts with a hierarchical namespace list directories first, as separate blobs. Other accounts sort by UTF-16. A
- * listing is therefore sorted here once it is complete. Azure cannot start after a key either. So a caller that skips
- * objects gets one directory at a time, and a directory that exceeds a page is split again.
- */
+/** Lists the blobs of a container, and fetches the properties of one. */
 import { crc32 } from 'node:zlib';
 import type { BlobItem, BlobPrefix } from '@azure/storage-blob';
 import { WardenError } from '../../errors.ts';
+import { CallFault } from '../calls.ts';
 import { compareKeys, validPrefix } from '../keys.ts';
-import type { ListOptions, ObjectInfo } from '../types.ts';
+import type { Slot } from '../limiter.ts';
+import { alreadyExists } from '../object-errors.ts';
+import type { CallOptions, ListOptions, ObjectInfo } from '../types.ts';
 import type { Container } from './container.ts';
+
+// § Accounts with a hierarchical namespace list directories first, as separate blobs. Other accounts sort by UTF-16. A
+// listing is therefore sorted here once it is complete. Azure cannot start after a key either. So a caller that skips
+// objects gets one directory at a time, and a directory that exceeds a page is split again.
 
 /** Azure returns some empty pages, but a broken server returns them forever. */
 const MAX_EMPTY_PAGES = 1_000;
@@ -119,4 +122,66 @@ async function fetchPage(container: Container, request: PageRequest, continuatio
     entries.push({ key: keyOf(name), size: properties.contentLength ?? 0, modified: properties.lastModified, etag, ...tier });
   }
   return { entries, next };
+}
+
+// § Fetches the properties of a blob.
+
+/** Azure keeps no checksum for a blob uploaded in blocks. This metadata entry is stored atomically when the blob becomes visible. */
+const CRC32 = 'crc32';
+
+export interface Head extends ObjectInfo {
+  /** Undefined for a blob that another tool wrote. */
+  readonly crc32: string | undefined;
+  /** The account had versioning when the blob was written. */
+  readonly isVersion: boolean;
+  readonly lock: { readonly until: Date | undefined; readonly reason: string } | undefined;
+}
+
+export interface SentBlob {
+  readonly key: string;
+  readonly size: number;
+  readonly crc32: string;
+}
+
+export function metadataOf({ crc32 }: SentBlob): Record<string, string> {
+  return { [CRC32]: crc32 };
+}
+
+/** Undefined when the blob does not exist. */
+export async function headBlob(container: Container, key: string, { signal }: CallOptions, slot?: Slot): Promise<Head | undefined> {
+  const name = container.nameOf(key);
+  try {
+    const found = await container.call(
+      `HEAD of ${key}`,
+      (client, abortSignal) => client.getBlobClient(name).getProperties({ abortSignal }),
+      {
+        signal,
+        slot,
+        expects: ['missing'],
+        isListed: (inner) => isListed(container, key, inner),
+      },
+    );
+    const { immutabilityPolicyExpiresOn: until, immutabilityPolicyMode: mode = 'policy' } = found;
+    return {
+      key,
+      size: found.contentLength ?? 0,
+      modified: found.lastModified ?? new Date(0),
+      crc32: found.metadata?.[CRC32],
+      isVersion: found.versionId !== undefined,
+      lock:
+        found.legalHold === true
+          ? { until: undefined, reason: 'legal hold' }
+          : until === undefined
+            ? undefined
+            : { until, reason: `immutability policy (${mode})` },
+    };
+  } catch (error) {
+    if (error instanceof CallFault) return undefined;
+    throw error;
+  }
+}
+
+/** Avoids an unnecessary upload. */
+export async function refuseExisting(container: Container, key: string, options: CallOptions): Promise<void> {
+  if ((await headBlob(container, key, options)) !== undefined) throw alreadyExists(container.location, key);
 }

@@ -1,18 +1,24 @@
 /** A store in an Azure Blob Storage container. */
+import type { Readable } from 'node:stream';
+import type { BlobDownloadResponseParsed } from '@azure/storage-blob';
 import type { AzureStoreConfig } from '../../config/types.ts';
+import { asError } from '../../errors.ts';
+import type { BackupWarning } from '../../format/backup-warnings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { Tuning } from '../tuning.ts';
+import { CallFault } from '../calls.ts';
+import type { Diagnosis } from '../faults.ts';
+import type { ObjectSource } from '../read/download.ts';
 import { getObject, streamObject } from '../read/objects.ts';
 import type { RemoteStore } from '../request-size.ts';
-import { checkBlockSize, uploadFile } from './blocks.ts';
-import { openContainer } from './container.ts';
-import { deleteBlob } from './delete.ts';
-import { headBlob } from './head.ts';
-import { listBlobs, probe } from './list.ts';
-import { watchOldVersions } from './old-versions.ts';
-import { putBlob } from './put.ts';
-import { sourceOf } from './read.ts';
+import type { Tuning } from '../tuning.ts';
+import type { CallOptions, DeleteResult } from '../types.ts';
+import { type Attempt, type Container, openContainer } from './container.ts';
+import { diagnose } from './faults.ts';
+import { headBlob, isListed, listBlobs, probe } from './list.ts';
+import { checkBlockSize, putBlob, uploadFile } from './upload.ts';
 import { openVersions } from './versions.ts';
+
+// § A store in an Azure Blob Storage container.
 
 /**
  * Opens the store without connecting to it.
@@ -52,4 +58,115 @@ export function openAzureStore(
     retryReason: () => container.retryReason(),
     close: async () => container.close(),
   };
+}
+
+// § Sends the GET requests of store/read to a container.
+
+export function sourceOf(container: Container): ObjectSource {
+  return {
+    ...container,
+    diagnose,
+    isListed: (key, signal) => isListed(container, key, signal),
+    async request({ key, version, range, ifMatch }, settings) {
+      const download: Attempt<BlobDownloadResponseParsed> = (client, abortSignal) => {
+        const current = client.getBlobClient(container.nameOf(key));
+        const blob = version === undefined ? current : current.withVersion(version);
+        const conditions = ifMatch === undefined ? {} : { ifMatch };
+        return blob.download(range?.offset, range?.length, { abortSignal, maxRetryRequests: 0, conditions });
+      };
+      const { readableStreamBody, etag, contentLength, contentRange } = await container.call(`GET of ${key}`, download, settings);
+      return { body: readableStreamBody as Readable, etag, contentLength, contentRange };
+    },
+  };
+}
+
+/**
+ * Deletes a blob unless it is immutable. In an account with versioning, deleting an immutable blob could succeed: it
+ * would hide the backup among the old versions and free no space.
+ */
+async function deleteBlob(container: Container, versions: OldVersions, key: string, options: CallOptions): Promise<DeleteResult> {
+  const { signal } = options;
+  const name = container.nameOf(key);
+  const head = await headBlob(container, key, options);
+  if (head === undefined) return { outcome: 'absent' };
+  const { lock } = head;
+  if (lock !== undefined && (lock.until === undefined || lock.until.getTime() > Date.now())) return { outcome: 'kept', ...lock };
+  let attempts = 0;
+  try {
+    await container.call(
+      `DELETE of ${key}`,
+      (client, abortSignal) => {
+        attempts++;
+        return client.getBlobClient(name).delete({ abortSignal });
+      },
+      { signal, expects: ['missing', 'leased', 'immutable', 'permanent'] },
+    );
+  } catch (error) {
+    if (!(error instanceof CallFault)) throw error;
+    const { diagnosis, cause } = error;
+    const kept = keptReasonOf(diagnosis);
+    if (kept !== undefined) return { outcome: 'kept', until: lock?.until, reason: kept };
+    if (diagnosis.fault !== 'missing') throw container.errorOf(diagnosis, `DELETE of ${key}`, attempts, cause);
+    // The response to an earlier attempt may have been lost.
+    if (attempts === 1) return { outcome: 'absent' };
+  }
+  if (head.isVersion) await versions.check(name, signal);
+  return { outcome: 'deleted' };
+}
+
+function keptReasonOf({ fault, code, message }: Diagnosis): string | undefined {
+  if (fault === 'leased') return 'the blob has a lease; `az storage blob lease break` breaks it';
+  if (code === 'BlobImmutableDueToLegalHold') return 'legal hold';
+  if (fault === 'immutable') return `the store rejects the deletion: ${message}`;
+  // Another tool created the snapshots, so etcd-warden must not delete them.
+  return code === 'SnapshotsPresent'
+    ? 'the blob has snapshots; `az storage blob delete --delete-snapshots include` deletes both'
+    : undefined;
+}
+
+// § Checks once whether the account keeps deleted blobs as old versions, which still cost money.
+
+interface OldVersions {
+  readonly notes: readonly BackupWarning[];
+  /** @param name the name of a blob that was just deleted */
+  check(name: string, signal: AbortSignal): Promise<void>;
+}
+
+export function watchOldVersions(container: Container, containerName: string, logger: Logger): OldVersions {
+  const notes: BackupWarning[] = [];
+  let checked = false;
+  return {
+    notes,
+    async check(name, signal) {
+      if (checked) return;
+      checked = true;
+      try {
+        const stays = await container.call(
+          'LIST of old versions',
+          async (client, abortSignal) => {
+            const { value } = await client.listBlobsFlat({ prefix: name, includeVersions: true, abortSignal }).byPage().next();
+            return value?.segment.blobItems.some((blob: { name: string; versionId?: string }) => blob.name === name && blob.versionId);
+          },
+          { signal },
+        );
+        if (stays === true)
+          notes.push({
+            code: 'old-versions-stay',
+            message: `${container.location}: the account keeps old versions, so deleted backups still use space; add a rule that removes them to the existing lifecycle rules. It counts from the creation of a backup, so only soft delete lets you undo the deletion of an older one. The rule: ${lifecycleRule(`${containerName}/${container.prefix}`)}`,
+          });
+      } catch (error) {
+        signal.throwIfAborted();
+        logger.debug({ error: asError(error) }, 'cannot list the old versions of a deleted blob');
+      }
+    },
+  };
+}
+
+/** Returns one entry for the list `rules` of a management policy. A whole policy would replace the other rules of the account. */
+function lifecycleRule(prefix: string): string {
+  const definition = {
+    actions: { version: { delete: { daysAfterCreationGreaterThan: 7 } } },
+    filters: { blobTypes: ['blockBlob'], prefixMatch: [prefix] },
+  };
+  return JSON.stringify({ enabled: true, name: 'etcd-warden-old-versions', type: 'Lifecycle', definition });
 }

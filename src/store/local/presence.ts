@@ -13,19 +13,20 @@ import { plural } from '../../util/words.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { registerDisk, withDiskTimeout } from '../../disk/disk-timeout.ts';
-import { waitForShare } from './first-contact.ts';
-import { createIdentityReader, type IdentityReader, isSameDisk } from './identity.ts';
-import { walk } from './list.ts';
+import { resolveRoot, waitForShare } from './root.ts';
 import {
+  createIdentityReader,
   hasEnough,
-  isStandaloneObject,
+  type IdentityReader,
   isManifest,
-  newestOf,
+  isSameDisk,
+  isStandaloneObject,
   type KnownDirectory,
+  newestOf,
   type StoreState,
   type StoreStateFile,
 } from './store-state.ts';
-import { resolveRoot } from './root.ts';
+import { walk } from './list.ts';
 import { command } from '../../util/quote.ts';
 import type { BackupWarning } from '../../format/backup-warnings.ts';
 

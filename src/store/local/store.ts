@@ -23,7 +23,7 @@ import { syncDirectory } from '../../disk/directories.ts';
 import { requireNoStuckProcess } from '../../disk/stuck-processes.ts';
 import { statObject, walkInBatches } from './list.ts';
 import { createNameReader } from './name-reader.ts';
-import { openStoreState } from './store-state.ts';
+import { identifyDirectory, openStoreState } from './store-state.ts';
 import { type DiskReaders, startPresence } from './presence.ts';
 import { readBlocks } from './read.ts';
 import { type Root, startRoot } from './root.ts';
@@ -31,7 +31,6 @@ import { probeIsExposed, probeLimitations } from './network-share.ts';
 import { withTemporaryDirectory, listTemporaryDirectories } from './temporary-directory.ts';
 import { withDiskTimeout, registerDisk } from '../../disk/disk-timeout.ts';
 import { writeSmall, writeSpool } from './write.ts';
-import { identifyDirectory } from './identity.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { BackupWarning } from '../../format/backup-warnings.ts';
 

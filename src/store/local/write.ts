@@ -1,22 +1,25 @@
-/** Writes objects under a temporary name, and publishes them when all bytes are on the disk. */
+/** Writes objects under a temporary name, and publishes them when all bytes are durable. */
 import { constants } from 'node:fs';
-import { lstat, open, realpath, type FileHandle } from 'node:fs/promises';
+import { type FileHandle, link, lstat, open, realpath, rename, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { crashPoint } from '../../util/runtime/crash-points.ts';
-import { WardenError } from '../../errors.ts';
-import { copyOwner } from '../../util/owner.ts';
-import { alreadyExists } from '../object-errors.ts';
-import { crcHex, type SpoolReader } from '../spool-reader.ts';
-import { temporaryName } from '../../disk/temporary-files.ts';
-import type { StoredObject, UploadOptions } from '../types.ts';
-import { orAbort, createRateLimiter } from '../../util/waiting.ts';
-import { resolveObjectPath } from './directories.ts';
+import { syncDirectory } from '../../disk/directories.ts';
+import { closeFile, syncTimeoutOf, withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { guardGrowth, requireHeadroom } from '../../disk/free-space.ts';
 import { forgetTemporaryFile, removeTemporaryFile, trackTemporaryFile } from '../../disk/own-files.ts';
-import { publish } from './publish.ts';
+import { temporaryName } from '../../disk/temporary-files.ts';
+import { WardenError } from '../../errors.ts';
+import { ignoreErrno, isErrno } from '../../util/errno.ts';
+import { copyOwner } from '../../util/owner.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
+import { createRateLimiter, orAbort } from '../../util/waiting.ts';
+import { alreadyExists } from '../object-errors.ts';
+import { crcHex, type SpoolReader } from '../spool-reader.ts';
+import type { StoredObject, UploadOptions } from '../types.ts';
+import { createParentDirectories, resolveObjectPath } from './directories.ts';
 import { makePrivate } from './network-share.ts';
-import { closeFile, syncTimeoutOf, withDiskTimeout } from '../../disk/disk-timeout.ts';
+
+// § Writes objects under a temporary name, and publishes them when all bytes are on the disk.
 
 const BLOCK = 1 << 20;
 /** Syncing incrementally keeps each sync short. An etcd on the same disk would have to wait for a long sync. */
@@ -152,5 +155,47 @@ async function withTemporary<T>(path: string, write: (handle: FileHandle) => Pro
     throw error;
   } finally {
     await closeFile(path, handle);
+  }
+}
+
+// § Gives a durable file its final name, unless that name exists. link(2) fails with EEXIST, whereas rename(2) would
+// replace the existing file.
+//
+// Some network and FUSE file systems have no hard links. There, the name is only checked before a rename. Keys contain
+// random IDs, so two writers rarely use the same key.
+
+const NO_HARD_LINK_CODES = ['EPERM', 'ENOTSUP', 'ENOSYS', 'EMLINK'];
+
+/** @param temporary a synced file, whose temporary name is removed */
+async function publish(root: string, temporary: string, key: string): Promise<void> {
+  const target = await resolveObjectPath(root, key);
+  crashPoint('before-rename');
+  for (let attempt = 0; ; attempt++) {
+    try {
+      await createParentDirectories(root, key);
+      await linkOrRename(root, temporary, target, key);
+      break;
+    } catch (error) {
+      // A deletion may have removed the new directory. A retry does not help if the file itself is gone.
+      if (attempt === 3 || !isErrno(error, 'ENOENT')) throw error;
+      await lstat(temporary);
+    }
+  }
+  crashPoint('after-rename');
+  crashPoint('before-dir-fsync');
+  await syncDirectory(dirname(target));
+  crashPoint('after-dir-fsync');
+  // After a rename, the temporary name is already gone.
+  await unlink(temporary).catch(ignoreErrno('ENOENT'));
+}
+
+async function linkOrRename(root: string, temporary: string, target: string, key: string): Promise<void> {
+  try {
+    await link(temporary, target);
+  } catch (error) {
+    if (isErrno(error, 'EEXIST')) throw alreadyExists(root, key);
+    if (!isErrno(error, ...NO_HARD_LINK_CODES)) throw error;
+    if ((await lstat(target).catch(() => undefined)) !== undefined) throw alreadyExists(root, key);
+    await rename(temporary, target);
   }
 }

@@ -1,13 +1,17 @@
 /** Reads an object or a range over one connection, and resumes when it breaks. */
+import { finished, type Readable } from 'node:stream';
 import { WardenError } from '../../errors.ts';
-import { CallFault, truncatedResponseError } from '../calls.ts';
-import type { Fault } from '../faults.ts';
+import { MAX_TIMER_MS, timeoutError } from '../../util/timeouts.ts';
+import { orAbort } from '../../util/waiting.ts';
+import { CallFault, type Calls, type CallSettings, truncatedResponseError } from '../calls.ts';
+import type { Diagnosis, Fault } from '../faults.ts';
 import { validKey } from '../keys.ts';
-import { deletedMeanwhile, missing, replaced, tooLong, tooShort } from '../object-errors.ts';
-import type { GetOptions } from '../types.ts';
-import { readBody } from './body.ts';
 import type { Slot } from '../limiter.ts';
-import type { GetResponse, ObjectSource } from './source.ts';
+import { deletedMeanwhile, missing, replaced, tooLong, tooShort } from '../object-errors.ts';
+import { release } from '../release-buffer.ts';
+import type { GetOptions, Range } from '../types.ts';
+
+// § Reads an object or a range over one connection, and resumes when it breaks.
 
 /** The failure count is reset after this many bytes, so that a long read succeeds on an unreliable link. */
 const RESET_FAILURES_AFTER_BYTES = 1 << 20;
@@ -143,4 +147,158 @@ export function isStrongEtag(etag: string | undefined): boolean {
 /** A proxy may mark an ETag as weak, or quote it, in some responses only. */
 function opaqueTagOf(etag: string): string {
   return etag.replaceAll(/^W\/|"/g, '');
+}
+
+// § Reads a response body, and gives up when it stalls.
+
+type Link = Pick<Calls, 'reads' | 'requestTimeoutMs' | 'tuning'>;
+
+/**
+ * Yields blocks that belong to the caller, who also destroys the body.
+ * @param length the expected length
+ */
+async function* readBody(link: Link, body: Readable, length: number, signal: AbortSignal): AsyncGenerator<Buffer> {
+  // This listener comes first, because `gather` frees the chunks.
+  body.on('data', (chunk: Buffer) => (link.reads.receivedBytes += chunk.length));
+  let isStalled = false;
+  const next = watchProgress(link, gather(body, length), signal, () => {
+    isStalled = true;
+    body.destroy(); // the bytes so far are still delivered, so that the next attempt starts after them
+  });
+  try {
+    for (let block = await next(); block !== undefined; block = await next()) yield block;
+  } catch (error) {
+    throw isStalled ? timeoutError(link.requestTimeoutMs) : error;
+  }
+}
+
+/**
+ * Returns a function that waits for the next block. The body has stalled if, for a full request timeout, it gets nothing
+ * or all reads together stay below `minRate`: concurrent reads share the link. The caller's own time between two blocks
+ * does not count.
+ */
+function watchProgress(link: Link, gathered: Gathered, signal: AbortSignal, onStall: () => void): () => Promise<Buffer | undefined> {
+  const { reads, requestTimeoutMs, tuning } = link;
+  const wantedBytes = (tuning.minRate * requestTimeoutMs) / 1000;
+  const startWindow = () => ({ ownBytes: gathered.received, allBytes: reads.receivedBytes, waitedMs: 0 });
+  let window = startWindow();
+  const hasProgressed = (): boolean => gathered.received > window.ownBytes && reads.receivedBytes - window.allBytes >= wantedBytes;
+
+  return async () => {
+    const next = gathered.next();
+    for (;;) {
+      const startMs = performance.now();
+      const windowEnd = Promise.withResolvers<'window-ended'>();
+      const leftMs = Math.max(0, requestTimeoutMs - window.waitedMs);
+      const timer = setTimeout(() => windowEnd.resolve('window-ended'), Math.min(leftMs, MAX_TIMER_MS));
+      const outcome = await orAbort(Promise.race([next, windowEnd.promise]), signal).finally(() => clearTimeout(timer));
+      window.waitedMs += performance.now() - startMs;
+      if (hasProgressed()) window = startWindow();
+      else if (outcome === 'window-ended') break;
+      if (outcome !== 'window-ended') return outcome;
+    }
+    onStall();
+    return orAbort(next, signal);
+  };
+}
+
+// § Collects a response body into blocks of 1 MiB. Over TLS it arrives in chunks of 4 to 16 KiB, and each chunk costs
+// time in every later stage: 2 CPU seconds for 400 MiB in 4 KiB chunks.
+
+const BLOCK = 1 << 20;
+
+/** Larger chunks are used as blocks directly, without a copy. */
+const LARGE_CHUNK_BYTES = 1 << 18;
+
+/** Number of full blocks that may wait for the reader. */
+const READ_AHEAD_BLOCKS = 2;
+
+interface Gathered {
+  /** Bytes received so far. */
+  readonly received: number;
+  /** The next block, which belongs to the caller; undefined after the last one. */
+  next(): Promise<Buffer | undefined>;
+}
+
+/** @param expected the length of the body. A longer body is still returned in full. */
+export function gather(body: Readable, expected: number): Gathered {
+  const ready: Buffer[] = [];
+  let block: Buffer | undefined;
+  let filled = 0;
+  let received = 0;
+  let end: { readonly error: Error | null | undefined } | undefined;
+  let wake: (() => void) | undefined;
+
+  function flushBlock(): void {
+    if (block !== undefined) ready.push(filled === block.length ? block : block.subarray(0, filled));
+    block = undefined;
+    filled = 0;
+  }
+
+  function collect(chunk: Buffer): void {
+    for (let at = 0; at < chunk.length;) {
+      block ??= Buffer.allocUnsafeSlow(Math.min(BLOCK, Math.max(expected - received, chunk.length - at)));
+      const copied = chunk.copy(block, filled, at);
+      at += copied;
+      filled += copied;
+      received += copied;
+      if (filled === block.length) flushBlock();
+    }
+    release(chunk); // thousands of chunks would hold 100 MiB until the next garbage collection
+  }
+
+  body.on('data', (chunk: Buffer) => {
+    if (chunk.length >= LARGE_CHUNK_BYTES) {
+      flushBlock();
+      ready.push(chunk);
+      received += chunk.length;
+    } else collect(chunk);
+    if (ready.length >= READ_AHEAD_BLOCKS) body.pause();
+    if (ready.length > 0) wake?.();
+  });
+  // This also handles an error after the last `next`, which would otherwise crash the process.
+  finished(body, { writable: false }, (error) => {
+    flushBlock();
+    end = { error };
+    wake?.();
+  });
+
+  return {
+    get received() {
+      return received;
+    },
+    async next() {
+      if (ready.length === 0 && end === undefined) await new Promise<void>((resolve) => (wake = resolve));
+      wake = undefined;
+      const next = ready.shift();
+      if (body.isPaused()) body.resume();
+      if (next === undefined && end?.error) throw end.error;
+      return next;
+    },
+  };
+}
+
+// § What S3, Google and Azure provide to the code that reads from all of them.
+
+export interface GetRequest {
+  readonly key: string;
+  readonly version: string | undefined;
+  /** Undefined for the entire object. */
+  readonly range: Range | undefined;
+  readonly ifMatch: string | undefined;
+}
+
+export interface GetResponse {
+  readonly body: Readable;
+  readonly etag: string | undefined;
+  readonly contentLength: number | undefined;
+  readonly contentRange: string | undefined;
+}
+
+export interface ObjectSource extends Omit<Calls, 'call'> {
+  /** Calls the store. The signal and the deadline apply until the headers have arrived. */
+  request(request: GetRequest, settings: CallSettings): Promise<GetResponse>;
+  isListed(key: string, signal: AbortSignal): Promise<boolean>;
+  /** Classifies an error of a body. */
+  diagnose(error: unknown): Diagnosis;
 }

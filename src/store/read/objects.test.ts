@@ -8,7 +8,7 @@ import { createCalls } from '../calls.ts';
 import { diagnose } from '../s3/faults.ts';
 import { TUNING } from '../tuning.ts';
 import { getObject, streamObject } from './objects.ts';
-import type { GetRequest, GetResponse, ObjectSource } from './source.ts';
+import type { GetRequest, GetResponse, ObjectSource } from './download.ts';
 
 const { signal } = new AbortController();
 const MIB = 1 << 20;

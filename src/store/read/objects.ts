@@ -1,10 +1,9 @@
 /** Implements `get` and `stream` for S3, Google and Azure. */
 import { asError } from '../../errors.ts';
 import type { GetOptions, Range, StoreReadOptions } from '../types.ts';
-import { Download, isStrongEtag } from './download.ts';
+import { Download, isStrongEtag, type ObjectSource } from './download.ts';
 import { Slot } from '../limiter.ts';
 import { readAhead } from './read-ahead.ts';
-import type { ObjectSource } from './source.ts';
 
 /** Fewer ranges do not make up for their new connections. */
 const MIN_RANGES = 3;

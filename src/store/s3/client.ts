@@ -3,7 +3,7 @@
  * region.
  *
  * The SDK's own retries are disabled: all calls would share one retry quota, and after a long outage the first calls
- * would have none left. calls.ts counts retries per call instead.
+ * would have none left. bucket.ts counts retries per call instead.
  */
 import { statSync } from 'node:fs';
 import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
@@ -12,12 +12,11 @@ import type { BucketConfig, S3StoreConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { agentOptions, readCaFile, checkProxy, routeOf, TunnelAgent, withSystemCas, type Route } from '../http-agent.ts';
 import { watchResponder } from '../responder.ts';
-import { credentialsFailure } from './credentials.ts';
-import { adaptToGoogle } from './google/hmac.ts';
-import { checkResponses } from './responses.ts';
+import { credentialsFailure } from './faults.ts';
+import { adaptToGoogle } from './google/dialect.ts';
+import { checkResponses, PlainAgent } from './transport.ts';
 import { DEFAULT_REGION, serviceOf, type Service } from './service-features.ts';
 import { isPathStyle, readSharedSettings, sharedFiles, type SharedSettings } from './shared-settings.ts';
-import { PlainAgent } from './sockets.ts';
 
 /** Credential files are re-read after this time, because they may have been rotated. */
 const CREDENTIALS_CACHE_TTL_MS = 30_000;

@@ -11,10 +11,8 @@ import {
 } from '@aws-sdk/client-s3';
 import type { ObjectInfo, Refusal } from '../types.ts';
 import type { Bucket } from './bucket.ts';
-import { oldVersionsRule as googleRule } from './google/lifecycle.ts';
-import { fetchFateOfOldVersions } from './google/settings.ts';
-import { fetchRules } from './lifecycle.ts';
-import { oldVersionsRule, removesOldVersions } from './lifecycle-rule.ts';
+import { fetchFateOfOldVersions, oldVersionsRule as googleRule } from './google/settings.ts';
+import { fetchRules, oldVersionsRule, removesOldVersions } from './lifecycle.ts';
 import { ErrorPage, querySetting, querySettingOrPage } from './query-setting.ts';
 import type { BackupWarning, WarningCode } from '../../format/backup-warnings.ts';
 

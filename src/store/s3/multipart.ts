@@ -1,18 +1,30 @@
-/** Uploads an object with S3's multipart requests. */
+/** Uploads an object with S3's multipart requests, and aborts unfinished uploads. */
 import { createHash } from 'node:crypto';
-import { CreateMultipartUploadCommand, UploadPartCommand, type CompletedPart } from '@aws-sdk/client-s3';
-import { crashPoint } from '../../util/runtime/crash-points.ts';
+import {
+  AbortMultipartUploadCommand,
+  type CompletedPart,
+  CompleteMultipartUploadCommand,
+  CreateMultipartUploadCommand,
+  ListMultipartUploadsCommand,
+  UploadPartCommand,
+} from '@aws-sdk/client-s3';
+import type { SweepOptions, SweepReport } from '../../disk/temporary-files.ts';
 import { WardenError } from '../../errors.ts';
-import type { CallSettings } from '../calls.ts';
+import { parseKey } from '../../format/object-keys.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
+import { abortAfter } from '../../util/timeouts.ts';
+import { CallFault, type CallSettings } from '../calls.ts';
+import { createObject } from '../create.ts';
 import { uploadInParts } from '../part-upload.ts';
 import { PROBE_KEY, probeRequestSize, type RequestSizeOptions } from '../request-size.ts';
 import type { GrowingFile, StoredObject, StoreNote, UploadOptions } from '../types.ts';
 import { UploadWatch } from '../upload-watch.ts';
 import type { Bucket } from './bucket.ts';
-import { completeUpload, type Upload } from './complete.ts';
-import { compositeOf, refuseExisting } from './head.ts';
-import { checksumOf, confirmOrRemove, isReceiptFor, putObject, type BodyChecksum } from './put.ts';
-import { abandonUploads } from './sweep.ts';
+import { compositeOf, findObject, refuseExisting, type SentObject } from './head.ts';
+import { type BodyChecksum, checksumOf, confirmOrRemove, isReceiptFor, putObject } from './put.ts';
+import { rejectsOverwrites } from './service-features.ts';
+
+// § Uploads an object with S3's multipart requests.
 
 export async function uploadFile(bucket: Bucket, key: string, source: GrowingFile, options: UploadOptions): Promise<StoredObject> {
   const { signal, alwaysReadable = false } = options;
@@ -108,4 +120,106 @@ async function sendPart(bucket: Bucket, { key, id }: Upload, number: number, byt
     throw new WardenError('store-misbehaves', `${bucket.location}: the response to part ${number} of ${key} has no ETag`);
   const part = { PartNumber: number, ETag, ...(checksum !== undefined && 'ChecksumCRC32' in checksum ? checksum : {}) };
   return { part, hasReceipt };
+}
+
+// § Completes a multipart upload, which makes the object visible. S3 may complete the upload even though the response is
+// lost, or return 200 with an error in the body.
+
+interface Upload {
+  readonly key: string;
+  readonly id: string;
+  readonly parts: CompletedPart[];
+}
+
+/** Completion gets a longer timeout, because S3 may need minutes for thousands of parts. */
+const COMPLETE_TIMEOUT_FACTOR = 3;
+
+/** @throws WardenError `object-exists` if another writer created the object first */
+async function completeUpload(bucket: Bucket, { key, id, parts }: Upload, sent: SentObject, signal: AbortSignal): Promise<void> {
+  const input = { ...bucket.toUse(key), UploadId: id, MultipartUpload: { Parts: parts } };
+  const call = (isDone: (signal: AbortSignal, isSafe: boolean) => Promise<boolean>): Promise<void> =>
+    bucket.call(
+      `completion of ${key}`,
+      async (send, service, inner) => {
+        const isConditional = service.conditional && service.lacksConditionalCompletion !== true;
+        if (await isDone(inner, isConditional && rejectsOverwrites(service))) return;
+        await send(new CompleteMultipartUploadCommand({ ...input, ...(isConditional ? { IfNoneMatch: '*' } : {}) }));
+      },
+      {
+        signal,
+        uses: { conditional: true },
+        deadlineMs: COMPLETE_TIMEOUT_FACTOR * bucket.requestTimeoutMs,
+        expects: ['changed', 'immutable', 'no-parts', 'missing'],
+      },
+    );
+  await createObject({ location: bucket.location, key, find: (options) => findObject(bucket, sent, options), call }, signal);
+}
+
+// § Aborts unfinished multipart uploads. They are invisible, but the bucket owner pays for them.
+
+/**
+ * Aborts all uploads of `key`, which are ours because keys are unique. If the response to a create request was lost,
+ * this is the only way to find the upload. Errors are ignored, because the sweep retries later.
+ * @param except the ID of an upload that continues
+ */
+async function abandonUploads(bucket: Bucket, key: string, except: string | undefined): Promise<void> {
+  const signal = abortAfter(bucket.tuning.cleanupTimeoutMs);
+  try {
+    const { Key } = bucket.object(key);
+    for (const upload of await listUploads(bucket, Key, signal))
+      if (upload.key === Key && upload.id !== except) await abort(bucket, upload, signal);
+  } catch {}
+}
+
+/** Aborts old uploads of our objects. */
+export async function sweepUploads(bucket: Bucket, { signal, now, olderThanMs }: SweepOptions): Promise<SweepReport> {
+  const removed: { what: 'multipart-upload'; name: string }[] = [];
+  for (const upload of await listUploads(bucket, bucket.prefix, signal)) {
+    const name = upload.key.slice(bucket.prefix.length);
+    if (!upload.key.startsWith(bucket.prefix) || parseKey(name) === undefined) continue;
+    if (upload.startedMs === undefined || now.getTime() - upload.startedMs <= olderThanMs) continue;
+    if (await abort(bucket, upload, signal)) removed.push({ what: 'multipart-upload', name });
+  }
+  return { removed };
+}
+
+interface UnfinishedUpload {
+  /** The key including the prefix. */
+  readonly key: string;
+  readonly id: string;
+  readonly startedMs: number | undefined;
+}
+
+/** Returns false if the upload has already been completed or aborted. */
+async function abort(bucket: Bucket, { key, id }: UnfinishedUpload, signal: AbortSignal): Promise<boolean> {
+  const input = { Bucket: bucket.Bucket, Key: key, UploadId: id };
+  try {
+    await bucket.call(`abort of the upload of ${key}`, (send) => send(new AbortMultipartUploadCommand(input)), {
+      signal,
+      expects: ['no-parts', 'missing'],
+    });
+    return true;
+  } catch (error) {
+    if (error instanceof CallFault) return false;
+    throw error;
+  }
+}
+
+/** Each page has a thousand uploads. The next sweep handles the rest. */
+const MAX_PAGES = 100;
+
+/** Lists all uploads first, because an abort could shift the following pages. */
+async function listUploads(bucket: Bucket, prefix: string, signal: AbortSignal): Promise<UnfinishedUpload[]> {
+  const uploads: UnfinishedUpload[] = [];
+  let marker: { KeyMarker?: string; UploadIdMarker?: string } = {};
+  for (let pages = 1; ; pages++) {
+    const input = { Bucket: bucket.Bucket, Prefix: prefix, ...marker };
+    const page = await bucket.call('LIST of multipart uploads', (send) => send(new ListMultipartUploadsCommand(input)), { signal });
+    for (const { Key, UploadId, Initiated } of page.Uploads ?? []) {
+      if (Key !== undefined && UploadId !== undefined) uploads.push({ key: Key, id: UploadId, startedMs: Initiated?.getTime() });
+    }
+    const { IsTruncated, NextKeyMarker, NextUploadIdMarker } = page;
+    if (IsTruncated !== true || NextKeyMarker === undefined || NextKeyMarker === marker.KeyMarker || pages >= MAX_PAGES) return uploads;
+    marker = { KeyMarker: NextKeyMarker, ...(NextUploadIdMarker === undefined ? {} : { UploadIdMarker: NextUploadIdMarker }) };
+  }
 }

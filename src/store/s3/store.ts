@@ -1,19 +1,25 @@
 /** A store in a bucket of S3, an S3-compatible service, or Google Cloud Storage. */
+import type { Readable } from 'node:stream';
+import { GetObjectCommand } from '@aws-sdk/client-s3';
 import type { BucketConfig } from '../../config/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import type { ObjectSource } from '../read/download.ts';
 import { getObject, streamObject } from '../read/objects.ts';
 import type { RemoteStore } from '../request-size.ts';
-import { openBucket } from './bucket.ts';
-import { deleteObject } from './delete.ts';
-import { openGoogleProtection } from './google/protection.ts';
-import { headObject } from './head.ts';
-import { listObjects } from './list.ts';
-import { checkPartSize, uploadFile } from './multipart.ts';
-import { openS3Protection } from './protection.ts';
-import { putObject } from './put.ts';
-import { sourceOf } from './read.ts';
-import { sweepUploads } from './sweep.ts';
 import type { Tuning } from '../tuning.ts';
+import { type Bucket, openBucket } from './bucket.ts';
+import { deleteObject } from './delete.ts';
+import { diagnose } from './faults.ts';
+import { type BucketProtection, openGoogleProtection, openXmlProtection } from './google/protection.ts';
+import { headObject } from './head.ts';
+import { openLifecycle } from './lifecycle.ts';
+import { listObjects } from './list.ts';
+import { openLocks } from './locks.ts';
+import { checkPartSize, sweepUploads, uploadFile } from './multipart.ts';
+import { putObject } from './put.ts';
+import { openVersions } from './versions.ts';
+
+// § A store in a bucket of S3, an S3-compatible service, or Google Cloud Storage.
 
 /**
  * Opens the store without connecting to it.
@@ -49,5 +55,43 @@ export function openS3Store(config: BucketConfig, tools: { readonly logger: Logg
     sweep: (options) => sweepUploads(bucket, options),
     retryReason: () => bucket.retryReason(),
     close: async () => bucket.close(),
+  };
+}
+
+// § Sends the GET requests of store/read to a bucket.
+
+export function sourceOf(bucket: Bucket): ObjectSource {
+  return {
+    ...bucket,
+    diagnose,
+    async request({ key, version, range, ifMatch }, settings) {
+      const input = {
+        ...bucket.toUse(key),
+        ...(version === undefined ? {} : { VersionId: version }),
+        ...(range === undefined ? {} : { Range: `bytes=${range.offset}-${range.offset + range.length - 1}` }),
+        ...(ifMatch === undefined ? {} : { IfMatch: ifMatch }),
+      };
+      const what = `GET of ${version === undefined ? '' : 'a version of '}${key}`;
+      const { Body, ETag, ContentLength, ContentRange } = await bucket.call(what, (send) => send(new GetObjectCommand(input)), settings);
+      return { body: Body as Readable, etag: ETag, contentLength: ContentLength, contentRange: ContentRange };
+    },
+  };
+}
+
+// § Provides the locks, the versions and the expiry of objects in an S3 store. At Google, the last two have other formats.
+
+function openS3Protection(bucket: Bucket): BucketProtection {
+  const amazon = { versions: openVersions(bucket), readExpiry: openLifecycle(bucket) };
+  const google = openXmlProtection(bucket);
+  const chooseFormat = async (): Promise<typeof google> => ((await bucket.isAtGoogle()) ? google : amazon);
+  return {
+    locks: openLocks(bucket),
+    versions: {
+      async *list(prefix, options) {
+        yield* (await chooseFormat()).versions.list(prefix, options);
+      },
+      isLocked: async (version, options) => (await chooseFormat()).versions.isLocked(version, options),
+    },
+    readExpiry: async (samples, options) => (await chooseFormat()).readExpiry(samples, options),
   };
 }

@@ -9,9 +9,8 @@ import { WardenError } from '../../errors.ts';
 import { CallFault } from '../calls.ts';
 import { validPrefix } from '../keys.ts';
 import type { Versions } from '../types.ts';
-import type { Bucket } from './bucket.ts';
-import type { Attempt } from './calls.ts';
-import { takeEntries } from './list-entries.ts';
+import type { Attempt, Bucket } from './bucket.ts';
+import { takeEntries } from './list.ts';
 import { defaultRetentionMs } from './locks.ts';
 
 export function openVersions(bucket: Bucket): Versions {

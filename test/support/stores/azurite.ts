@@ -3,7 +3,7 @@ import { Agent } from 'node:https';
 import { createRequire } from 'node:module';
 import { BlobServiceClient, StorageSharedKeyCredential, type ContainerClient } from '@azure/storage-blob';
 import type { AzureStoreConfig } from '../../../src/config/types.ts';
-import { pipelineFor, versionFor } from '../../../src/store/azure/api-version.ts';
+import { pipelineFor, versionFor } from '../../../src/store/azure/client.ts';
 import type { ClusterTls } from '../etcd/cluster.ts';
 import { freePorts, startProcess, until } from '../processes.ts';
 import { removeDirectory, temporaryDirectory } from '../watchdog.ts';

@@ -5,9 +5,8 @@ import type { GsStoreConfig } from '../../../config/types.ts';
 import { agentOptions, checkProxy, readCaFile, routeOf, TunnelAgent } from '../../http-agent.ts';
 import { watchResponder, type Responder } from '../../responder.ts';
 import { readFileStamp, type Clients } from '../client.ts';
-import { checkResponses } from '../responses.ts';
+import { checkResponses, PlainAgent } from '../transport.ts';
 import type { Service } from '../service-features.ts';
-import { PlainAgent } from '../sockets.ts';
 import { toGoogleRequest, toS3ResponseHeaders, type HttpRequest } from './dialect.ts';
 import type { Tokens } from './tokens.ts';
 

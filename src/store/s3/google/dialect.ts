@@ -1,8 +1,9 @@
-/**
- * Translates between S3 and the XML API of Google Cloud Storage. With a token, Google ignores or rejects `x-amz-*`
- * headers. See "HTTP headers and query string parameters for XML API" in Google's documentation.
- */
+/** Translates between S3 and the XML API of Google Cloud Storage. */
 import { createHash } from 'node:crypto';
+import type { S3Client } from '@aws-sdk/client-s3';
+
+// § Translates between S3 and the XML API of Google Cloud Storage. With a token, Google ignores or rejects `x-amz-*`
+// headers. See "HTTP headers and query string parameters for XML API" in Google's documentation.
 
 type Headers = Record<string, string>;
 
@@ -60,7 +61,7 @@ export function toS3ResponseHeaders(google: Readonly<Headers>): Headers {
 }
 
 /** Translates the lock and the expiry date of an object. */
-export function withS3ObjectHeaders(google: Readonly<Headers>): Headers {
+function withS3ObjectHeaders(google: Readonly<Headers>): Headers {
   const headers: Headers = { ...google };
   for (const [name, translated] of Object.entries(LOCK_HEADERS)) {
     const value = headers[name];
@@ -72,11 +73,34 @@ export function withS3ObjectHeaders(google: Readonly<Headers>): Headers {
 }
 
 /** With an HMAC key, only versions need a translation. A request with Amazon's signature must use Amazon's header prefix. */
-export function toHmacRequest({ headers, query }: HttpRequest): Pick<HttpRequest, 'headers' | 'query'> {
+function toHmacRequest({ headers, query }: HttpRequest): Pick<HttpRequest, 'headers' | 'query'> {
   const format = 'versions' in query ? { 'x-amz-interop-list-objects-format': 'enabled' } : {};
   return { headers: { ...headers, ...format }, query: withGeneration(query) };
 }
 
 function withGeneration({ versionId, ...query }: HttpRequest['query']): HttpRequest['query'] {
   return versionId === undefined ? query : { ...query, generation: versionId };
+}
+
+// § Adapts an S3 client that reaches Google with an HMAC key.
+
+export function adaptToGoogle(client: S3Client): void {
+  // The signature must cover the changes, and is made after this step.
+  client.middlewareStack.add(
+    (next) => (args) => {
+      const request = args.request as HttpRequest;
+      Object.assign(request, toHmacRequest(request));
+      return next(args);
+    },
+    { step: 'build', name: 'translateGoogleRequest' },
+  );
+  client.middlewareStack.add(
+    (next) => async (args) => {
+      const result = await next(args);
+      const response = result.response as { headers: Record<string, string> };
+      response.headers = withS3ObjectHeaders(response.headers);
+      return result;
+    },
+    { step: 'deserialize', priority: 'low', name: 'translateGoogleResponse' },
+  );
 }

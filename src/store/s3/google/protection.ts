@@ -8,8 +8,7 @@ import { headObject } from '../head.ts';
 import type { Locks } from '../locks.ts';
 import { openVersions } from '../versions.ts';
 import { SETTINGS_PERMISSION } from './hints.ts';
-import { expiryOf, oldVersionsRule } from './lifecycle.ts';
-import { fetchDeleteRules, fetchSettings, type GoogleSettings } from './settings.ts';
+import { expiryOf, fetchDeleteRules, fetchSettings, type GoogleSettings, oldVersionsRule } from './settings.ts';
 import type { BackupWarning } from '../../../format/backup-warnings.ts';
 
 export interface BucketProtection {

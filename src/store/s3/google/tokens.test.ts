@@ -7,8 +7,7 @@ import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { allowOnlyLoopback } from '../../../../test/support/network/only-loopback.ts';
 import { loadConfig } from '../../../config/load/load.ts';
 import type { GsStoreConfig } from '../../../config/types.ts';
-import { tokenFailure } from './token-failure.ts';
-import { openTokens } from './tokens.ts';
+import { openTokens, tokenFailure } from './tokens.ts';
 
 const config = loadConfig({ flags: { to: 'gs://bucket', gsRequestTimeout: '200ms' }, env: {} }).config.stores['gs'] as GsStoreConfig;
 

@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { gather } from './gather.ts';
+import { gather } from './download.ts';
 
 const MIB = 1 << 20;
 

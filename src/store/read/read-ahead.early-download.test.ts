@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { orAbort } from '../../util/waiting.ts';
 import type { Store } from '../types.ts';
-import { startEarlyDownload } from './early-download.ts';
+import { startEarlyDownload } from './read-ahead.ts';
 
 const { signal } = new AbortController();
 

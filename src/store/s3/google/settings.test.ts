@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { DAY_MS } from '../../../util/units.ts';
-import { parseXml } from '../xml.ts';
-import { deleteRulesOf, expiryOf, removesOldVersions } from './lifecycle.ts';
+import { parseXml } from '../query-setting.ts';
+import { deleteRulesOf, expiryOf, removesOldVersions } from './settings.ts';
 
 const NOW = Date.parse('2026-06-01');
 const rule = (condition: string, action = '<Delete/>'): string =>

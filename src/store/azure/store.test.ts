@@ -4,11 +4,9 @@ import { AnonymousCredential, ContainerClient } from '@azure/storage-blob';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { getObject } from '../read/objects.ts';
-import { createAzureCalls } from './calls.ts';
+import { AZURE_TUNING, type Container, createAzureCalls } from './container.ts';
 import type { Clients } from './client.ts';
-import type { Container } from './container.ts';
-import { sourceOf } from './read.ts';
-import { AZURE_TUNING } from './tuning.ts';
+import { sourceOf } from './store.ts';
 
 const { signal } = new AbortController();
 const BLOB = Buffer.from('0123456789');

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { deniedHintOf } from './denied-hint.ts';
+import { deniedHintOf } from './errors.ts';
 
 test.each([
   ['an operator in the store of the service', 1001, 999, true, /^the store belongs to uid 999: run the command with sudo/],

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
-import { credentialsFailure } from './credentials.ts';
+import { credentialsFailure } from './faults.ts';
 import type { SharedSettings } from './shared-settings.ts';
 
 test('a line break at the end of the token file for container credentials is named', () => {

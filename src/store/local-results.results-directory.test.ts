@@ -4,7 +4,7 @@ import { join, relative } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { daemonConfig } from '../../test/support/daemon-fakes.ts';
 import { belowPrefix } from '../config/store-prefix.ts';
-import { findResultsDirectory } from './results-directory.ts';
+import { findResultsDirectory } from './local-results.ts';
 
 let stateDir = '';
 beforeEach(() => void (stateDir = mkdtempSync(join(tmpdir(), 'results-'))));

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { birthMarkOf, isSameDisk } from './identity.ts';
+import { birthMarkOf, isSameDisk } from './store-state.ts';
 
 test.each([
   ['is missing', 0n],

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, get, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { PlainAgent } from './sockets.ts';
+import { PlainAgent } from './transport.ts';
 
 /** The body is longer than any buffer in the path, and differs at every offset. */
 const body = Buffer.alloc(8 << 20);
