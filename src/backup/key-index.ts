@@ -30,9 +30,9 @@ import { temporaryName } from '../disk/temporary-files.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/logger.ts';
 import { pushAll } from '../util/values.ts';
-import { confirmStored } from './take/stores/confirm.ts';
+import { confirmStored } from './take/confirm.ts';
 import { storedFields } from './take/manifest.ts';
-import { prepareSpoolDirectory } from './take/stores/spool-directory.ts';
+import { prepareSpoolDirectory } from './take/spool-directory.ts';
 import { openGate, readGate } from '../catalog/encryption-gate.ts';
 import { isEncrypted } from '../catalog/safeguards.ts';
 

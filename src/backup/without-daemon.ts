@@ -11,7 +11,7 @@ import { pruneCluster, type PruneResult } from './cleanup/prune.ts';
 import { sweepListed } from './cleanup/sweep.ts';
 import type { BackupHooks, BackupRequest } from './take/backup-run.ts';
 import { sandboxOf } from '../platform/sandbox.ts';
-import { recordAttempt } from './failed-attempts.ts';
+import { recordAttempt } from './failures.ts';
 import { withIdentityWarnings } from './identity-check.ts';
 import { checkForOtherNames } from './second-name.ts';
 import type { BackupWarning } from '../format/backup-warnings.ts';

@@ -6,7 +6,7 @@ import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import { withStores } from '../store/stores.ts';
-import { acceptSize } from '../backup/succession/voters.ts';
+import { acceptSize } from '../backup/succession/in-etcd.ts';
 import { count } from '../util/words.ts';
 import { acceptWith } from './accept-generation.ts';
 import type { CommandResult, Invocation } from './command.ts';

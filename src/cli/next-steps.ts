@@ -10,7 +10,7 @@ import { nextText } from './output/steps.ts';
 import { chosenCluster } from './selection.ts';
 import { assessCluster } from '../doctor/assessment/assess.ts';
 import { evaluateSuccession } from '../doctor/members/succession.ts';
-import { peekSuccessionState } from '../backup/succession/peek.ts';
+import { peekSuccessionState } from '../backup/succession/guard.ts';
 import type { CommandResult, Invocation } from './command.ts';
 
 /** @param knownView the latest cluster probe, if it included reads */

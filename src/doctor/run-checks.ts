@@ -28,7 +28,7 @@ import type { DoctorCheck, CheckName, CheckReport, DoctorRun, DoctorState, Check
 import { parseTarget, requireUpgrade } from './upgrade/releases.ts';
 import { isMajorityDown } from '../etcd/cluster/voters.ts';
 import { assessStored } from '../backup/succession/with-catalog.ts';
-import type { SuccessionState } from '../backup/succession/types.ts';
+import type { SuccessionState } from '../backup/succession/verdict.ts';
 import { assessChecks } from './assessment/assess.ts';
 import { isOutage } from './assessment/outage.ts';
 import { uncheckedCodesOf } from './assessment/unchecked.ts';

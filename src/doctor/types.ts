@@ -11,7 +11,7 @@ import type { FindingCode } from '../telemetry/findings/findings.ts';
 import type { RemedyParts } from '../telemetry/findings/remedy.ts';
 import type { MetricsSample, SamplesByMember } from './metrics-sample.ts';
 import type { StoredSource } from './stored-backups.ts';
-import type { Dispute, SuccessionState } from '../backup/succession/types.ts';
+import type { Dispute, SuccessionState } from '../backup/succession/verdict.ts';
 
 /** `host` is reported only if this host has a member that does not respond, or an unfinished recovery. */
 export const CHECKS = ['host', 'leadership', 'members', 'quota', 'certificates', 'upgrade', 'backups'] as const;

@@ -5,7 +5,7 @@ import { inspectDataDir } from '../data-dir/data-dir.ts';
 import { readAttempts } from '../platform/attempts/read.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { isSet } from '../platform/settings.ts';
-import { listClaims } from '../backup/succession/claims.ts';
+import { listClaims } from '../backup/succession/in-stores.ts';
 import { watchStoredWrites } from '../backup/succession/stored-writes.ts';
 import type { FindingCode } from '../telemetry/findings/findings.ts';
 import { wait } from '../util/waiting.ts';

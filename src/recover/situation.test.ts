@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { boltFile } from '../../test/support/database/bolt-file.ts';
 import { type Change, recordsOf } from '../../test/support/database/records.ts';
-import { newSuccession } from '../backup/succession/record.ts';
+import { newSuccession } from '../backup/succession/in-stores.ts';
 import { encodeSuccessions, type Succession } from '../format/succession.ts';
 import { readMembersIn, readSuccessionsOnDisk } from './situation.ts';
 

@@ -15,7 +15,7 @@ import { isSet, settingOf } from '../platform/settings.ts';
 import { clusterIdOf } from '../restore/build/identity.ts';
 import { refuseUntrustedDataLinks } from '../data-dir/paths.ts';
 import { inspectMemberData } from '../restore/from-member/inspect.ts';
-import { listRecoveries } from '../backup/succession/claims.ts';
+import { listRecoveries } from '../backup/succession/in-stores.ts';
 import type { RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './kubeadm/steps.ts';
 import { findSecondQuorum, type OldStart } from './decide/gates.ts';

@@ -1,5 +1,5 @@
 /** Waits until the other members have stopped, and starts the new member only if no other host recovers the same cluster. */
-import { listRecoveries, publishClaim } from '../backup/succession/claims.ts';
+import { listRecoveries, publishClaim } from '../backup/succession/in-stores.ts';
 import { WardenError } from '../errors.ts';
 import { withMember } from '../etcd/client/member-client.ts';
 import { hex } from '../etcd/ids.ts';

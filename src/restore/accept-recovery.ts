@@ -12,8 +12,7 @@ import { readChoiceLoss } from './loss/acceptance.ts';
 import type { Store } from '../store/types.ts';
 import { assessSuccession, informSides } from '../backup/succession/assess.ts';
 import { listSuccessions, publishSuccessions } from '../backup/succession/in-stores.ts';
-import type { SuccessionState } from '../backup/succession/types.ts';
-import { successionVerdictOf, withWinner } from '../backup/succession/verdict.ts';
+import { type SuccessionState, successionVerdictOf, withWinner } from '../backup/succession/verdict.ts';
 import { command } from '../util/quote.ts';
 import { withTimeout } from '../util/timeouts.ts';
 

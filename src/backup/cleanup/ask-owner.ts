@@ -1,4 +1,4 @@
-/** Asks whose backups these are, before anything is removed. src/catalog/generations/evidence.ts decides. */
+/** Asks whose backups these are, before anything is removed. */
 import { newestDataLossOf } from '../../catalog/generations/emptied.ts';
 import { howToRecover } from '../../catalog/generations/mismatch.ts';
 import { isOwnerInDoubt, unidentifiedOwnerOf } from '../../catalog/generations/owner.ts';
@@ -10,12 +10,15 @@ import type { Catalog } from '../../catalog/types.ts';
 import { identifyOwnerByProbe, probeConfigured, type ProbedCluster, type ProbeOutcome } from '../../changes/probe-owner.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { errorDetails, refused } from '../../errors.ts';
+import { errorDetails, refused, type WardenError } from '../../errors.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { knownMembersPath, readKnownMembers } from '../../etcd/cluster/known-members-file.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Store, StoreNote } from '../../store/types.ts';
 import { readRefusals, refusalsPath } from './refusals.ts';
 import { coversRecordedRules } from './rules-digest.ts';
-import { detectUnconfirmedCluster } from './unconfirmed-cluster.ts';
+
+// § Asks whose backups these are, before anything is removed. src/catalog/generations/evidence.ts decides.
 
 /** A shell may export this variable for etcdctl, and for any cluster. */
 const SHELL_VARIABLE = 'ETCDCTL_ENDPOINTS';
@@ -113,4 +116,24 @@ export function refuseStranger({ catalog, unconfirmed }: CheckedClearance, conte
 function variableAdvice(variable: string): string {
   const rules = variable === SHELL_VARIABLE ? ', and these rules may remove more than those of the newest backup' : '';
   return `the endpoints come from ${variable}${rules}. If these rules are meant for these backups, unset that variable`;
+}
+
+/**
+ * Returns a refusal while the daemon reaches only members that may be a clone, whose backups must not displace others.
+ * @throws only when the signal aborts
+ */
+async function detectUnconfirmedCluster(name: string, { config, logger, signal }: JobContext): Promise<WardenError | undefined> {
+  const cluster = config.clusters[name];
+  if (cluster?.knownMembers === undefined) return undefined;
+  const access = accessOf(cluster);
+  const path = knownMembersPath(access);
+  if (path === undefined || (await readKnownMembers(path, signal)) === undefined) return undefined;
+
+  const [{ probeCluster }, { unconfirmedError }] = await Promise.all([
+    import('../../etcd/cluster/probe.ts'),
+    import('../../etcd/cluster/known-members.ts'),
+  ]);
+  const view = await probeCluster(access, { signal, logger }).catch(() => undefined);
+  signal.throwIfAborted();
+  return view?.fallback === 'unconfirmed' ? unconfirmedError(access) : undefined;
 }

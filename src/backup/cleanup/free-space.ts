@@ -18,8 +18,7 @@ import type { Store } from '../../store/types.ts';
 import { verifyCopy } from '../../verify/verify.ts';
 import { askOwner, type CheckedClearance } from './ask-owner.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
-import { createReadablePinner } from './last-readable.ts';
-import { keepsFiles, retentionInputOn } from './verdicts.ts';
+import { createReadablePinner, keepsFiles, retentionInputOn } from './verdicts.ts';
 import { isWaiting, probeAcceptsWrites, selectForReserve, storedBytesOf, trialRemovalOf } from './waiting.ts';
 import type { Warn } from '../../format/backup-warnings.ts';
 

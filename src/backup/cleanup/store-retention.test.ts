@@ -14,7 +14,7 @@ import { tryCopy } from '../transfer/copy.ts';
 import { missingOn, pendingCopiesFor } from '../transfer/missing.ts';
 import { freeUpSpace, restoreReserve } from './free-space.ts';
 import { pruneCluster } from './prune.ts';
-import { readShortage } from './reserve.ts';
+import { readShortage } from './dropped.ts';
 import { sweepStores } from './sweep.ts';
 
 let directory = '';

@@ -1,21 +1,26 @@
-/** Stores the files listed in `backup.files` next to a backup. A failure here never fails the etcd backup; it becomes a warning. */
+/** Stores the files listed in `backup.files` next to a backup. */
+import { realpath } from 'node:fs/promises';
 import { hostname } from 'node:os';
+import { FILE_SETS } from '../../config/formats/file-sets.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
+import type { Warn } from '../../format/backup-warnings.ts';
 import { filesKey } from '../../format/object-keys.ts';
 import type { StoredFiles } from '../../format/types.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import { targetStoresOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
-import { plural } from '../../util/words.ts';
+import { isWithin } from '../../util/mounts.ts';
 import { abortAfter } from '../../util/timeouts.ts';
+import { orAbort } from '../../util/waiting.ts';
+import { plural } from '../../util/words.ts';
 import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
-import { archiveFiles, type ArchivedFiles } from './archive.ts';
+import { type ArchivedFiles, archiveFiles } from './archive.ts';
 import { type FileProblem, reasonWithAdvice } from './read.ts';
 import { selectFiles } from './selection.ts';
-import type { Warn } from '../../format/backup-warnings.ts';
-import { findListedLosses } from './listed.ts';
+
+// § Stores the files listed in `backup.files` next to a backup. A failure here never fails the etcd backup; it becomes a warning.
 
 export interface FilesResult {
   /** The number of stored files, directories and symlinks. */
@@ -176,4 +181,25 @@ export class BackupFiles {
     this.#stop.abort();
     await Promise.allSettled([this.#archiving, this.#separateUpload]);
   }
+}
+
+// § Tells the paths that the user listed in `backup.files` from those that a preset adds.
+
+/** A hung file system must not block the backup. */
+const RESOLVE_TIMEOUT_MS = 5_000;
+
+/** Returns the problems that leave the backup without the present content of a listed path, or of a file below it. */
+export async function findListedLosses(
+  configured: readonly string[],
+  problems: readonly FileProblem[],
+  signal: AbortSignal,
+): Promise<FileProblem[]> {
+  const losses = problems.filter(({ kind }) => kind === 'unread' || kind === 'stale');
+  if (losses.length === 0) return [];
+  const listed = configured.filter((each) => !Object.hasOwn(FILE_SETS, each));
+  const limited = abortAfter(RESOLVE_TIMEOUT_MS, signal);
+  // A listed symlink stands for its target.
+  const targets = await Promise.all(listed.map((path) => orAbort(realpath(path), limited).catch(() => path)));
+  const wanted = [...listed, ...targets];
+  return losses.filter((loss) => wanted.some((path) => isWithin(loss.path, path)));
 }

@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
 import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
-import { findFilesGap } from './completeness.ts';
-import { selectFiles } from './selection.ts';
+import { findFilesGap, selectFiles } from './selection.ts';
 
 const host = useFakeHost();
 const { signal } = new AbortController();

@@ -1,45 +1,43 @@
-/** The inventory of a cluster's backups: the plain facts from which their health is assessed. */
-import { readDropped } from '../cleanup/dropped.ts';
-import { retentionVerdictsOn } from '../cleanup/verdicts.ts';
-import { pendingCopiesFor } from '../transfer/missing.ts';
+/** The inventory of a cluster's backups: the plain facts from which their health is derived. */
 import { backupsFor, isRestorableFrom, newestFor } from '../../catalog/choice.ts';
-import { isAccepted } from '../../catalog/generations/states.ts';
-import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../../catalog/generations/cluster-ids.ts';
-import { generationFor } from '../../catalog/generations/owner.ts';
 import { unsignedBackups } from '../../catalog/find.ts';
-import { isProved, type Backup, type Catalog } from '../../catalog/types.ts';
+import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../../catalog/generations/cluster-ids.ts';
+import { type Mismatch, mismatchOf } from '../../catalog/generations/mismatch.ts';
+import { backupsOfCluster, generationFor } from '../../catalog/generations/owner.ts';
+import { isAccepted } from '../../catalog/generations/states.ts';
+import { successionsOf } from '../../catalog/generations/successions.ts';
+import { lifecycleConflictsOf } from '../../catalog/lifecycle.ts';
+import { withoutBan } from '../../catalog/plain-data.ts';
+import { isEncrypted } from '../../catalog/safeguards.ts';
+import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
+import { pendingSegmentsFor } from '../../changes/pending-segments.ts';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';
 import { type RecoveryWindowJson, windowJson } from '../../changes/recovery-window.ts';
-import { pendingSegmentsFor } from '../../changes/pending-segments.ts';
 import { promisedWindow } from '../../changes/store-bases.ts';
 import { runGaps } from '../../config/formats/cron.ts';
 import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { errorDetails } from '../../errors.ts';
 import { type FilesGap, filesGapOf, isShortfall, staleFilesOf } from '../../format/backup-warnings.ts';
+import type { Succession } from '../../format/succession.ts';
 import type { KubernetesNeeds, Manifest } from '../../format/types.ts';
-import { describePolicy } from '../../retention/rules.ts';
 import { policyOn } from '../../retention/apply.ts';
+import { describePolicy } from '../../retention/rules.ts';
+import type { RunDay } from '../../runs/day.ts';
 import { drillsOn, type DrillSummary } from '../../verify/drill-summary.ts';
 import { proofHistory, provableBackups } from '../../verify/proof/history.ts';
 import { summarizeVerification, type VerificationPolicy, type VerificationSummary } from '../../verify/verification-plan.ts';
-import { breakBefore, type ChangeLogBreak, newestChangeOf } from './change-log.ts';
-import type { StoreLoss } from './losses.ts';
-import { type KeptKeys, reviewKeptKeys } from './kept-keys.ts';
-import { type BackupLimit, limitsOf, ambiguityLimitsOf } from './limits.ts';
-import { timelineOf } from './timeline.ts';
-import type { RunDay } from '../../runs/day.ts';
-import { backupsOfCluster } from '../../catalog/generations/owner.ts';
-import { successionsOf } from '../../catalog/generations/successions.ts';
-import type { Succession } from '../../format/succession.ts';
-import { type Mismatch, mismatchOf } from '../../catalog/generations/mismatch.ts';
-import { lifecycleConflictsOf } from '../../catalog/lifecycle.ts';
 import { runAdvisory, uncheckedOf } from '../advisory.ts';
-import { withoutBan } from '../../catalog/plain-data.ts';
-import { isEncrypted } from '../../catalog/safeguards.ts';
-import { type SkippedPlainData, skippedPlainDataOf } from '../transfer/plain-copies.ts';
-import { type Rejections, rejectionsOf } from './rejections.ts';
+import { readDropped } from '../cleanup/dropped.ts';
+import { retentionVerdictsOn } from '../cleanup/verdicts.ts';
+import { pendingCopiesFor, type SkippedPlainData, skippedPlainDataOf } from '../transfer/missing.ts';
+import { type KeptKeys, reviewKeptKeys } from './kept-keys.ts';
+import { ambiguityLimitsOf, type BackupLimit, limitsOf } from './limits.ts';
+import { breakBefore, type ChangeLogBreak, newestChangeOf, type StoreLoss } from './losses.ts';
+import { timelineOf } from './timeline.ts';
+
+// § The inventory of a cluster's backups: the plain facts from which their health is assessed.
 
 /** Times are in ms since the epoch. */
 export interface BackupInventory {
@@ -367,4 +365,32 @@ function inventoryBackupOf({ id, timeMs, manifest, suspect, copies }: Backup): I
     ...staleFilesOf(warnings),
     ...uncheckedOf(warnings),
   };
+}
+
+// § Finds since when a store has received none of the backups that were meant for it. Pure.
+
+/** Each time is that of the last backup that may have reached the store, or else of the first that did not. */
+interface Rejections {
+  /** The hosts that took the backups have recorded the failures. This holds even if this host cannot list the store. */
+  readonly recordedSinceMs?: number | undefined;
+  /** The store was listed, and lacks the backups. */
+  readonly listedSinceMs?: number | undefined;
+}
+
+/** @returns undefined if the newest backup may have reached the store */
+function rejectionsOf(backups: readonly Backup[], store: string, isListed: boolean): Rejections | undefined {
+  const own = backupsFor('own', backups);
+  const isLacking = ({ incompleteOn = [] }: Backup): boolean => incompleteOn.includes(store);
+  const hasFailed = ({ manifest: { failedStores = [] } }: Backup): boolean => failedStores.includes(store);
+  // A store that failed may have received a copy since.
+  const recordedSinceMs = startOfRun(own, (backup) => hasFailed(backup) && (!isListed || isLacking(backup)));
+  const listedSinceMs = isListed ? startOfRun(own, isLacking) : undefined;
+  return recordedSinceMs === undefined && listedSinceMs === undefined ? undefined : { recordedSinceMs, listedSinceMs };
+}
+
+function startOfRun(backups: readonly Backup[], isRejected: (backup: Backup) => boolean): number | undefined {
+  const newest = backups.at(-1);
+  if (newest === undefined || !isRejected(newest)) return undefined;
+  const lastAccepted = backups.findLast((backup) => !isRejected(backup));
+  return (lastAccepted ?? backups[0])?.timeMs;
 }

@@ -24,7 +24,7 @@ import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
 import { type ApiServerFile, findApiServerFile, readKeysCredential, withKeysAdvice } from '../../platform/encryption-config.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import { release } from '../../store/release-buffer.ts';
-import type { AttemptResult } from '../take/snapshot/attempt.ts';
+import type { AttemptResult } from '../take/snapshot.ts';
 import { FilesReader } from '../files/read.ts';
 import type { ControlPlaneFile, ControlPlaneFiles } from './control-plane.ts';
 import type { Warn } from '../../format/backup-warnings.ts';

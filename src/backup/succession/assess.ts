@@ -1,25 +1,25 @@
-/**
- * Finds out whether a predecessor or successor runs beside a cluster. The successor knows the addresses of the old
- * members from its record. Old members find the record in the stores, or at the address of their former peer.
- * A cluster that never took part in a recovery costs one read.
- */
+/** Finds out whether a predecessor or successor runs beside a cluster, and which one is real if no recovery relates them. */
+import { chosenClusterIds } from '../../catalog/generations/chosen-clusters.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { accessThrough } from '../../etcd/client/access.ts';
+import { accessThrough, withoutLogin } from '../../etcd/client/access.ts';
 import { credentialsOf } from '../../etcd/client/credentials.ts';
-import { labelOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { withMember } from '../../etcd/client/member-client.ts';
+import { labelOf, mayBeHung, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { asContested, isKnownTo, MAX_RECORDS_IN_ETCD, type Succession } from '../../format/succession.ts';
+import type { ClusterAccess, ClusterView, ListedMember, MemberError } from '../../etcd/types.ts';
 import { graphOf, linkOf } from '../../format/succession-graph.ts';
+import { asContested, isKnownTo, MAX_RECORDS_IN_ETCD, type Succession } from '../../format/succession.ts';
+import { abortAfter, withTimeout } from '../../util/timeouts.ts';
 import { compareNames, pushAll } from '../../util/values.ts';
-import { abortAfter } from '../../util/timeouts.ts';
 import { lacksRunningVoters, probeKeptQuorum, probeSlowMembers } from './contest.ts';
-import { findDisputes } from './disputes.ts';
-import { type KeyOptions, readSuccession, recordsConcerning, writeSuccessions } from './in-etcd.ts';
+import { expectedVoters, type KeyOptions, readAcceptedSize, readSuccession, recordsConcerning, writeSuccessions } from './in-etcd.ts';
 import { dialable, type MemberResponse, probeAddresses } from './member-responses.ts';
-import type { Side, SuccessionState } from './types.ts';
-import { expectedVoters, readAcceptedSize } from './voters.ts';
+import type { Dispute, Party, RivalVoter, Side, SuccessionState } from './verdict.ts';
+
+// § Finds out whether a predecessor or successor runs beside a cluster. The successor knows the addresses of the old
+// members from its record. Old members find the record in the stores, or at the address of their former peer.
+// A cluster that never took part in a recovery costs one read.
 
 export interface AssessOptions {
   readonly keyPrefix: string;
@@ -210,4 +210,110 @@ function sideOf(clusterId: string, memberResponses: readonly MemberResponse[], v
     quorum: statuses.length === 0 ? undefined : statuses.some(({ role, leader }) => role !== 'learner' && leader !== 0n),
     revision: statuses.map(({ revision }) => revision).sort((a, b) => Number(b - a))[0],
   };
+}
+
+// § Gathers the facts about clusters that respond beside the selected one, and that no recovery explains.
+
+const LIST_TIMEOUT_MS = 5_000;
+
+type Responder = Pick<MemberResponse, 'endpoint' | 'memberId' | 'status'>;
+
+interface DisputeSearch {
+  readonly view: ClusterView;
+  /** The members of other clusters that no record relates to the selected one. */
+  readonly unrelated: readonly MemberResponse[];
+  readonly acceptedIds: readonly string[];
+}
+
+async function findDisputes(access: ClusterAccess, search: DisputeSearch, signal: AbortSignal): Promise<Dispute[]> {
+  const { view, unrelated, acceptedIds } = search;
+  const own = statusesOf(view).map((status) => ({ endpoint: status.endpoint, memberId: hex(status.memberId), status }));
+  const selected = partyOf(hex(view.clusterId), own, view.members);
+  const disputes: Dispute[] = [];
+  for (const [clusterId, responders] of Map.groupBy(unrelated, (each) => each.clusterId)) {
+    const listed = await fetchMembers(access, responders, signal);
+    const rivalVoters = listed
+      .filter(({ learner }) => !learner)
+      .map((voter) => ({
+        name: labelOf(voter),
+        peerUrls: voter.peerUrls,
+        state: stateOf(voter, responders, view),
+        mayHang: mayBeHung(endpointErrorOf(voter, access, view)),
+      }));
+    const dispute = disputeOf({ selected, rival: partyOf(clusterId, responders, listed), rivalVoters }, acceptedIds);
+    if (dispute !== undefined) disputes.push(dispute);
+  }
+  return disputes;
+}
+
+/** Tries without a password first, because a login needs a quorum. Returns no members if none returns the list. */
+async function fetchMembers(
+  access: ClusterAccess,
+  responders: readonly Responder[],
+  signal: AbortSignal,
+): Promise<readonly ListedMember[]> {
+  const anonymous = withoutLogin(access);
+  for (const through of access.user === undefined ? [access] : [anonymous, access]) {
+    const fetchFirst = (limited: AbortSignal) =>
+      Promise.any(responders.map(({ endpoint }) => withMember(through, endpoint, (client) => client.memberList({ signal: limited }))));
+    const list = await withTimeout(LIST_TIMEOUT_MS, signal, fetchFirst).catch(() => undefined);
+    if (list !== undefined) return list.members;
+  }
+  return [];
+}
+
+function stateOf({ id, peerUrls, clientUrls }: ListedMember, responders: readonly Responder[], view: ClusterView): RivalVoter['state'] {
+  if (responders.some(({ memberId }) => memberId === hex(id))) return 'responds';
+  // A member without client URLs was only named in `initial-cluster`, and has never run in that cluster.
+  if (clientUrls.length === 0) return 'absent';
+  const inUse = view.members.filter(({ reachable }) => reachable).flatMap((member) => [...member.peerUrls, ...member.clientUrls]);
+  return [...peerUrls, ...clientUrls].some((url) => inUse.includes(url)) ? 'taken' : 'absent';
+}
+
+function endpointErrorOf({ clientUrls }: ListedMember, access: ClusterAccess, { silent }: ClusterView): MemberError | undefined {
+  const addresses = new Set(clientUrls.map((url) => dialable(access, url)));
+  return silent.find(({ endpoint }) => addresses.has(endpoint))?.error;
+}
+
+function partyOf(clusterId: string, responders: readonly Responder[], listed: readonly ListedMember[]): Party {
+  const nameOf = (memberId: string): string => listed.find(({ id }) => hex(id) === memberId)?.name || memberId;
+  const statuses = responders.flatMap(({ status }) => status ?? []).toSorted((a, b) => Number(b.revision - a.revision));
+  // The member with the newest data comes first.
+  const newestFirst = responders.toSorted((a, b) => Number(b.status === statuses[0]) - Number(a.status === statuses[0]));
+  return {
+    clusterId,
+    members: newestFirst.map(({ memberId, endpoint }) => ({ name: nameOf(memberId), endpoint })),
+    revision: statuses[0]?.revision.toString(),
+    // Each revision needs a raft entry, and a restore starts the raft log again.
+    isRestored: statuses.some(({ revision, raftIndex }) => revision > raftIndex),
+  };
+}
+
+// § Decides which of two clusters is the real one if no recovery relates them. Neither a quorum nor a majority of the
+// endpoints shows that: hosts that lost their data form a new cluster that has both. Pure.
+
+/**
+ * @param acceptedIds the clusters that the stores have accepted, oldest first
+ * @returns undefined if the selected cluster is the real one
+ */
+export function disputeOf(found: Omit<Dispute, 'evidence'>, acceptedIds: readonly string[]): Dispute | undefined {
+  const { selected, rival, rivalVoters } = found;
+  const hasLostHosts = rivalVoters.some(({ state }) => state === 'taken');
+  const lastAccepted = acceptedIds.findLast((id) => id === selected.clusterId || id === rival.clusterId);
+  if (!hasLostHosts && lastAccepted !== rival.clusterId) return undefined;
+
+  // A manual restore leaves no record, and may go back to a lower revision on purpose.
+  const mayBeEmptied = hasLostHosts && !selected.isRestored;
+  if (lastAccepted === rival.clusterId) return { ...found, evidence: mayBeEmptied ? 'stores' : undefined };
+
+  const seemsEmptied = mayBeEmptied && isBehind(selected, rival);
+  if (lastAccepted === undefined) return { ...found, evidence: seemsEmptied ? 'revision' : undefined };
+
+  const isChosen = chosenClusterIds(acceptedIds).includes(selected.clusterId);
+  return seemsEmptied && !isChosen ? { ...found, evidence: undefined } : undefined;
+}
+
+function isBehind(party: Party, other: Party): boolean {
+  if (party.revision === undefined || other.revision === undefined) return false;
+  return BigInt(party.revision) < BigInt(other.revision);
 }

@@ -1,4 +1,6 @@
-/** Reads and writes the succession records in the stores. A store that is down is a result, never an error. */
+/** Creates, writes and reads the succession records and the claims of recoveries in the stores. */
+import { randomBytes } from 'node:crypto';
+import { hostname } from 'node:os';
 import { type FactOutcome, writeGenerationFact } from '../../catalog/facts.ts';
 import { successionsOf } from '../../catalog/generations/successions.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
@@ -7,11 +9,19 @@ import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { checksPrefix } from '../../format/object-keys.ts';
-import { isKnownTo, mergeSuccessions, type Succession } from '../../format/succession.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ListedMember } from '../../etcd/types.ts';
+import { type Claim, CLAIM_MAX_BYTES, decodeClaim, encodeClaim, standingClaimsOf } from '../../format/claim.ts';
+import { newId } from '../../format/ids.ts';
+import { sanitizeText } from '../../format/manifest.ts';
+import { checksPrefix, claimKey, parseKey } from '../../format/object-keys.ts';
+import { isKnownTo, mergeSuccessions, type Succession, SUCCESSION_SCHEMA, validateSuccession } from '../../format/succession.ts';
+import { readAhead } from '../../store/read/read-ahead.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
+
+// § Reads and writes the succession records in the stores. A store that is down is a result, never an error.
 
 export type StoresContext = Omit<JobContext, 'progress'>;
 
@@ -97,4 +107,84 @@ export async function askStore<T>(
   context.signal.throwIfAborted();
   if (!(result instanceof Error) || !isTimeUp(limited)) return result;
   return new WardenError('store-slow', `${name} did not respond within ${STORE_TIMEOUT_MS / 1000} s`, { cause: result });
+}
+
+// § Writes and reads the claims of recoveries in the stores. A store that is down never stops a recovery.
+
+/** @returns the stores that are worth reading. A store that may not be written can still show a rival. */
+export async function publishClaim(stores: readonly Store[], cluster: string, claim: Claim, context: StoresContext): Promise<Store[]> {
+  if (claim.predecessors.length === 0) return [];
+  const key = claimKey(cluster, claim.successor, claim.serial);
+  const results = await Promise.all(
+    stores.map((store) => askStore(store, context, ({ signal }) => store.put(key, encodeClaim(claim), { signal }))),
+  );
+  const hangs = (result: unknown): boolean => result instanceof WardenError && result.code === 'store-slow';
+  return stores.filter((_, index) => !hangs(results[index]));
+}
+
+/** `isComplete`: every store has responded. */
+export async function listClaims(
+  stores: readonly Store[],
+  cluster: string,
+  context: StoresContext,
+): Promise<{ readonly claims: readonly Claim[]; readonly isComplete: boolean }> {
+  const results = await Promise.all(
+    stores.map((store) =>
+      askStore(store, context, async ({ signal }) => {
+        const listed = await Array.fromAsync(store.list(checksPrefix(cluster, 'claims'), { signal }));
+        const objects = listed.filter(({ key, size }) => parseKey(key)?.type === 'claim' && size <= CLAIM_MAX_BYTES);
+        const bodies = readAhead(objects, ({ key }, reading) => store.get(key, { signal: reading, maxLength: CLAIM_MAX_BYTES }), {
+          signal,
+          bytesOf: ({ size }) => size,
+        });
+        return (await Array.fromAsync(bodies)).flatMap((body) => decodeClaim(body) ?? []);
+      }),
+    ),
+  );
+  return {
+    claims: standingClaimsOf(results.flatMap((result) => (result instanceof Error ? [] : result))),
+    isComplete: results.every((result) => !(result instanceof Error)),
+  };
+}
+
+export async function listRecoveries(
+  stores: readonly Store[],
+  cluster: string,
+  context: StoresContext,
+): Promise<Awaited<ReturnType<typeof listClaims>> & { readonly successions: readonly Succession[] }> {
+  const [claims, { records }] = await Promise.all([listClaims(stores, cluster, context), listSuccessions(stores, cluster, context)]);
+  return { ...claims, successions: records };
+}
+
+// § Creates the record of a recovery.
+
+export interface Recovery extends Pick<
+  Succession,
+  'cluster' | 'statefulSet' | 'predecessor' | 'successor' | 'source' | 'revision' | 'lost'
+> {
+  /** The members of the predecessor. */
+  readonly members: readonly ListedMember[];
+}
+
+/**
+ * Call this when the successor runs, and keep the result: all later writes must use the same record. It is plain JSON.
+ * @throws WardenError `manifest-invalid` or `manifest-too-long`
+ */
+export function newSuccession({ members, lost, ...recovery }: Recovery, now: Date): Succession {
+  return validateSuccession({
+    ...recovery,
+    schema: SUCCESSION_SCHEMA,
+    id: newId(now, randomBytes),
+    time: now.toISOString(),
+    host: sanitizeText(hostname()),
+    members: members.map(({ name, id, peerUrls, clientUrls, learner }) => ({
+      name: sanitizeText(name),
+      id: hex(id),
+      peerUrls,
+      clientUrls,
+      voter: !learner,
+    })),
+    lost: lost.map(sanitizeText),
+    voters: members.filter(({ learner }) => !learner).length,
+  });
 }

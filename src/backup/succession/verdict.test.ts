@@ -3,7 +3,7 @@ import { sampleSuccession } from '../../../test/support/backups/successions.ts';
 import type { Succession } from '../../format/succession.ts';
 import { graphOf } from '../../format/succession-graph.ts';
 import { successionVerdictOf, withWinner } from './verdict.ts';
-import { expectedVoters } from './voters.ts';
+import { expectedVoters } from './in-etcd.ts';
 
 const ab = sampleSuccession();
 const bc = sampleSuccession({ id: '20261123T110000000Z-bbbbbb', predecessor: 'b', successor: 'c', voters: 1 });

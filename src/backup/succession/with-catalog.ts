@@ -11,7 +11,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { graphOf } from '../../format/succession-graph.ts';
 import { assessSuccession } from './assess.ts';
-import type { SuccessionState } from './types.ts';
+import type { SuccessionState } from './verdict.ts';
 
 /**
  * @param catalog undefined if there is no store, or none responds

@@ -1,16 +1,19 @@
 /** Avoids a second snapshot when another process has taken the requested backup. */
-import { backupsFor } from '../../catalog/choice.ts';
+import { backupsFor, isRestorableFrom } from '../../catalog/choice.ts';
+import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
 import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
+import type { ClusterConfig } from '../../config/types.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
 import { LOG_MESSAGES } from '../../telemetry/logger.ts';
-import { canReuseBackup } from './concurrent-backup.ts';
-import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
-import { type BackupResult, resultOfConcurrentBackup } from './manifest.ts';
 import type { BackupRun } from './backup-run.ts';
+import { type BackupResult, resultOfConcurrentBackup } from './manifest.ts';
+
+// § Avoids a second snapshot when another process has taken the requested backup.
 
 /** Whether there is already a backup for the scheduled time of the request. */
 export async function isSlotServed(run: BackupRun, catalog: Catalog, view: ClusterView): Promise<boolean> {
@@ -56,4 +59,34 @@ export function reuseConcurrentBackup(
   if (request.acceptLessProtection === true || request.needsOwnSnapshot === true) return undefined;
   if (!canReuseBackup(assignment, initialView, cluster, request.label)) return undefined;
   return resultOfConcurrentBackup(assignment.parent, targetStoresOf(cluster), lock.waitedFor, context.now().getTime());
+}
+
+// § A command that waited while another process took a backup can often reuse that backup.
+
+/**
+ * Whether the newest backup satisfies the command's request. Every backup ends with a write to etcd, which releases its
+ * lock. So a backup from before the command never has the revision that the command first observed.
+ * @param initialView the cluster state when the command started
+ */
+export function canReuseBackup(
+  { parent: newest, accepts }: Pick<GenerationAssignment, 'parent' | 'accepts'>,
+  initialView: ClusterView,
+  { backup, encryption, signing }: Pick<ClusterConfig, 'backup' | 'encryption' | 'signing'>,
+  label: string | undefined = backup.label,
+): boolean {
+  // Only a backup taken by this command records that the operator accepts the cluster.
+  if (newest === undefined || accepts !== undefined) return false;
+  const { manifest, state } = newest;
+  return (
+    state === 'complete' &&
+    targetStoresOf({ backup }).every((store) => isRestorableFrom(store, newest)) &&
+    // An unreachable member may have had the newest revision.
+    initialView.members.every(({ reachable }) => reachable) &&
+    BigInt(manifest.revision) >= observedClusterOf(initialView).revision &&
+    manifest.label === label &&
+    (signing.key === undefined || manifest.signature !== undefined) &&
+    // The files are specific to one host.
+    backup.files.length === 0 &&
+    (manifest.stored.encryption !== 'none') === encryption.recipients.length > 0
+  );
 }

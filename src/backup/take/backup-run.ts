@@ -1,4 +1,5 @@
 /** The request for one backup of one cluster, and the state that its phases share. */
+import type { GenerationAssignment, HistoryRequest } from '../../catalog/generations/assignment.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
@@ -6,15 +7,17 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { ClusterLock } from '../../etcd/coordination/cluster-lock.ts';
 import { type Coordination, openCoordination } from '../../etcd/coordination/coordination.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
+import type { BackupWarning, Warn } from '../../format/backup-warnings.ts';
 import { backupLockPurpose } from '../../format/stored-texts.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import { Destinations } from './stores/destinations.ts';
-import type { HistoryRequest, GenerationAssignment } from '../../catalog/generations/assignment.ts';
+import { type Advice, type AdvisoryStep, runAdvisory } from '../advisory.ts';
+import { Destinations } from './destinations.ts';
 import type { BackupResult } from './manifest.ts';
 import type { Relatives } from './succession.ts';
-import type { BackupWarning, Warn } from '../../format/backup-warnings.ts';
+
+// § The request for one backup of one cluster, and the state that its phases share.
 
 export interface BackupRequest extends HistoryRequest {
   readonly label?: string | undefined;
@@ -132,4 +135,25 @@ export function openRun(request: BackupRequest, stores: readonly Store[], contex
       logger.warn({ code }, message);
     },
   };
+}
+
+// § Runs an advisory step of a backup, and turns its failure into a warning.
+
+/** The share of the remaining `backup.timeout` that one step may use. After a hung step, there must be time to publish. */
+const MAX_TIME_SHARE = 0.25;
+
+/** @throws only when the signal of the run aborts */
+export async function advise<Step extends AdvisoryStep, Answer>(
+  run: BackupRun,
+  step: Step,
+  work: (signal: AbortSignal) => Promise<Answer>,
+): Promise<Advice<Step, Answer>> {
+  const advice = await runAdvisory(step, { signal: run.context.signal, maxMs: MAX_TIME_SHARE * remainingMs(run) }, work);
+  if (advice.kind === 'failed') run.warn(advice.warning.code, advice.warning.message);
+  return advice;
+}
+
+/** Returns the time until `backup.timeout`. */
+export function remainingMs({ cluster, startedMs }: BackupRun): number {
+  return Math.max(0, startedMs + cluster.backup.timeoutMs - performance.now());
 }

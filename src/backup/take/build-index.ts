@@ -3,11 +3,10 @@ import { collectGarbage } from '../../archive/free-memory.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { Manifest } from '../../format/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import type { AttemptResult } from './snapshot/attempt.ts';
-import type { StoreResult } from './stores/uploads.ts';
-import type { BackupRun } from './backup-run.ts';
+import type { AttemptResult } from './snapshot.ts';
+import type { StoreResult } from './uploads.ts';
+import { type BackupRun, remainingMs } from './backup-run.ts';
 import { runAdvisory } from '../advisory.ts';
-import { remainingMs } from './advise.ts';
 
 /** Enough to sort and upload the key index of a few million records. */
 const MIN_INDEX_TIME_MS = 30_000;

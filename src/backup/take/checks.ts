@@ -1,5 +1,5 @@
 /**
- * Starts the checks that run alongside the stream, and collects their results afterwards. Only `receive.ts` rejects a
+ * Starts the checks that run alongside the stream, and collects their results afterwards. Only `take-backup.ts` rejects a
  * snapshot. What is found here becomes a warning, or marks the backup as suspect.
  */
 import { randomBytes } from 'node:crypto';
@@ -16,17 +16,13 @@ import type { Advice } from '../advisory.ts';
 import type { BackupFiles } from '../files/files.ts';
 import { reviewKeptKeys } from '../inventory/kept-keys.ts';
 import { newerReleaseWarning } from '../inventory/limits.ts';
-import { HistoryCheck } from './snapshot/history-check.ts';
+import { HistoryCheck, type SideChoice, withUnseenDivergence } from './history.ts';
 import type { CheckedSnapshot } from './manifest.ts';
-import type { StreamedSnapshot } from './snapshot/member-snapshot.ts';
-import { BackupProof, type BackupVerdict } from './snapshot/proof.ts';
-import { findRestoreLoss } from './snapshot/restore-check.ts';
-import { type SideChoice, withUnseenDivergence } from './snapshot/side-choice.ts';
-import { type V2Data, warnIfOnlyV2Data, warnOfV2Data } from './snapshot/v2-data.ts';
-import type { SnapshotRun } from './backup-run.ts';
+import type { StreamedSnapshot } from './snapshot.ts';
+import { BackupProof, type BackupVerdict } from './proof.ts';
+import { countClientLeases, findRestoreLoss, hasClientRecords, type V2Data, warnIfOnlyV2Data, warnOfV2Data } from './content.ts';
+import { advise, type SnapshotRun } from './backup-run.ts';
 import { findKubernetesRequirements } from './host-files.ts';
-import { countClientLeases, hasClientRecords } from './snapshot/client-records.ts';
-import { advise } from './advise.ts';
 import { findStoresOnNoVolume } from '../../store/local/no-volume.ts';
 import { targetStoresOf } from '../../store/stores.ts';
 

@@ -2,10 +2,9 @@
 import type { Manifest } from '../../format/types.ts';
 import type { BackupFiles } from '../files/files.ts';
 import type { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
-import type { AttemptResult } from './snapshot/attempt.ts';
-import type { SnapshotRun } from './backup-run.ts';
+import type { AttemptResult } from './snapshot.ts';
+import { advise, type SnapshotRun } from './backup-run.ts';
 import { failureOf } from '../advisory.ts';
-import { advise } from './advise.ts';
 
 /** @returns undefined without `backup.files`. The caller must close the result. */
 export async function startReadingHostFiles(run: SnapshotRun, id: string): Promise<BackupFiles | undefined> {
@@ -31,7 +30,7 @@ export async function findKubernetesRequirements(
   if (!isKubernetes && files === undefined) return undefined;
 
   await advise(run, 'host-files', async (signal) => {
-    const { findFilesGap } = await import('../files/completeness.ts');
+    const { findFilesGap } = await import('../files/selection.ts');
     const isRequired = isKubernetes && cluster.kubernetes.checkFiles;
     const gap = await findFilesGap(cluster.backup.files, files?.paths ?? [], isRequired, signal, files?.flagFiles);
     if (gap !== undefined) warn(gap.code, gap.message);

@@ -6,12 +6,11 @@ import type { Candidate } from '../../etcd/types.ts';
 import { MANIFEST_SCHEMA, type Manifest } from '../../format/types.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { toolName } from '../../version.ts';
-import type { AttemptResult, EncodedSnapshot } from './snapshot/attempt.ts';
+import type { AttemptResult, EncodedSnapshot, StreamedSnapshot } from './snapshot.ts';
 import type { FilesResult } from '../files/files.ts';
 import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
-import type { StreamedSnapshot } from './snapshot/member-snapshot.ts';
-import type { BackupVerdict } from './snapshot/proof.ts';
-import type { StoreResult } from './stores/uploads.ts';
+import type { BackupVerdict } from './proof.ts';
+import type { StoreResult } from './uploads.ts';
 
 export interface BackupResult extends Omit<BackupVerdict, 'warnings'> {
   /** Says which stores have the backup. A `complete` one may still have a shortfall among its warnings. */

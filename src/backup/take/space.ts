@@ -1,16 +1,76 @@
-/** Checks that a backup has space. Makes room by removing leftovers and, if the request allows it, backups that retention can spare. */
+/** Prepares the stores and the spool that a snapshot is written to, and checks that they have space and time for it. */
+import { usualGapMs } from '../../catalog/backup-interval.ts';
+import { meanGapMs } from '../../config/formats/cron.ts';
+import { scratchDirectory } from '../../config/scratch-directory.ts';
+import { describeHeadroom, findHeadroom, type MeasuredDisk, measureDisk, StoreFull, withoutHeadroom } from '../../disk/free-space.ts';
 import { asError, WardenError } from '../../errors.ts';
+import type { Candidate } from '../../etcd/types.ts';
+import { dataKey } from '../../format/object-keys.ts';
 import { withBackupHeadroom } from '../../platform/headroom/rule.ts';
-import { type MeasuredDisk, measureDisk, StoreFull, withoutHeadroom } from '../../disk/free-space.ts';
+import { policyOn } from '../../retention/apply.ts';
+import { keptCountOf } from '../../retention/forecast.ts';
+import { describePolicy, isEmptyPolicy } from '../../retention/rules.ts';
 import type { Store } from '../../store/types.ts';
+import { storesText } from '../../util/names.ts';
+import { formatBytes, HOUR_MS } from '../../util/units.ts';
 import { maximum } from '../../util/values.ts';
 import { succeeds } from '../../util/waiting.ts';
+import { readShortage } from '../cleanup/dropped.ts';
 import type { FreeSpaceRequest } from '../cleanup/free-space.ts';
 import { blameTemporaryFiles, removeIdleLeftovers } from '../cleanup/leftovers.ts';
-import { readShortage } from '../cleanup/reserve.ts';
-import { checkSpool, neededBytes } from './stores/spool-directory.ts';
 import type { SnapshotRun } from './backup-run.ts';
-import { type BackupSize, describeCrossing, forecastShortage } from './stores/space-forecast.ts';
+import { wantsKeyIndex } from './build-index.ts';
+import type { SnapshotTarget } from './snapshot.ts';
+import { checkSpool, neededBytes } from './spool-directory.ts';
+import { MIN_GRACE_PERIOD_MS } from './uploads.ts';
+
+// § Prepares the stores and the spool that a snapshot is written to.
+
+/** @throws WardenError if no store can accept the largest database of the candidates, or the spool cannot */
+export async function prepareTarget(
+  run: SnapshotRun,
+  id: string,
+  candidates: readonly Candidate[],
+  space: StoreSpace,
+): Promise<SnapshotTarget> {
+  const { cluster, destinations, assignment } = run;
+  const { config, progress } = run.context;
+  const { recipients } = cluster.encryption;
+  const isEncrypted = recipients.length > 0;
+  const storedBytesOf = (plainBytes: number): number => neededBytes(plainBytes, assignment.parent?.manifest);
+  const largestDatabase = maximum([0, ...candidates.map(({ status }) => status.dbSize)]);
+  const expectedBytes = storedBytesOf(largestDatabase);
+
+  progress({ step: 'choose', message: `checking ${storesText(destinations.responsive)}` });
+  await space.checkStores(expectedBytes);
+  progress({ step: 'choose', message: 'preparing the snapshot' });
+  // Only the daemon sets a deadline, and it copies the backup to slow stores later.
+  if (run.deadlineMs !== undefined) {
+    const throttled = findThrottledStores(run, largestDatabase, run.deadlineMs);
+    destinations.dropSlow(run.request.slowStores, throttled);
+  }
+  const stores = destinations.ready;
+  const notes = stores.flatMap(({ remarks }) => remarks ?? []);
+  for (const { code, message } of notes) run.warn(code, message);
+
+  const spoolDirectory = await destinations.prepareSpool(run.context);
+  const spareBytes = await space.checkSpool(spoolDirectory, expectedBytes);
+  return {
+    access: run.access,
+    key: dataKey(cluster.name, id, isEncrypted ? 'age' : 'none'),
+    spoolDirectory,
+    stores,
+    recipients,
+    indexScratch: wantsKeyIndex(run) ? { directory: scratchDirectory(config), maxBytes: spareBytes } : undefined,
+    maxRate: cluster.backup.maxRate,
+    async requireSpace(plainBytes) {
+      await checkSpool(spoolDirectory, storedBytesOf(plainBytes));
+    },
+    warn: run.warn,
+  };
+}
+
+// § Checks that a backup has space. Makes room by removing leftovers and, if the request allows it, backups that retention can spare.
 
 export class StoreSpace {
   readonly #run: SnapshotRun;
@@ -165,4 +225,92 @@ export class StoreSpace {
 
 function isDiskFull(error: unknown): error is WardenError {
   return error instanceof WardenError && error.code === 'disk-full';
+}
+
+// § Predicts whether the backups that a directory store is going to keep fit on its disk.
+
+const WEEK_MS = 7 * 24 * HOUR_MS;
+/** A disk with room for this many more backups needs no attention yet, whatever the rules keep. */
+const MAX_BACKUPS_AHEAD = 200;
+
+interface BackupSize {
+  readonly plainBytes: number;
+  readonly storedBytes: number;
+}
+
+/**
+ * Assumes that future backups are as large as this one.
+ * @param disk measured before this backup was written
+ * @returns a warning, or undefined if the backups fit
+ */
+async function forecastShortage(
+  run: SnapshotRun,
+  store: Store,
+  disk: MeasuredDisk,
+  { plainBytes, storedBytes }: BackupSize,
+): Promise<string | undefined> {
+  const { growthBytes, cause } = growthOf(run, store.name, storedBytes);
+  // Pruning runs only after the next backup has been stored.
+  const nextBytes = neededBytes(plainBytes, { plain: { bytes: plainBytes }, stored: { bytes: storedBytes } });
+  const soonBytes = Math.min(growthBytes, MAX_BACKUPS_AHEAD * storedBytes) + nextBytes;
+  const headroom = await findHeadroom(disk, 'forecast', soonBytes);
+  const usableBytes = disk.freeBytes - (headroom?.bytes ?? 0);
+  if (growthBytes === 0 || soonBytes <= usableBytes) return undefined;
+  const limit = headroom === undefined ? '' : `, of which ${describeHeadroom(headroom)}`;
+  return `store ${store.name} (${store.location}) will run short of space: ${cause} another ${formatBytes(growthBytes + nextBytes)}, and its disk has ${formatBytes(disk.freeBytes)} free${limit}`;
+}
+
+/**
+ * @param subject begins the warning
+ * @param disk measured before this backup was written
+ * @returns a warning if the backup has taken from the headroom, as it may on the disk of a kubelet
+ */
+async function describeCrossing(subject: string, disk: MeasuredDisk, { storedBytes }: BackupSize): Promise<string | undefined> {
+  const headroom = await findHeadroom(disk, 'forecast', storedBytes);
+  const leftBytes = Math.max(0, disk.freeBytes - storedBytes);
+  if (headroom === undefined || leftBytes >= headroom.bytes) return undefined;
+  return `${subject} is short of space: this backup leaves ${formatBytes(leftBytes)} free on its disk, but ${describeHeadroom(headroom)}`;
+}
+
+function growthOf(run: SnapshotRun, store: string, storedBytes: number): { readonly growthBytes: number; readonly cause: string } {
+  const policy = policyOn(run.cluster.retention, store);
+  const intervalMs = intervalOf(run);
+  if (isEmptyPolicy(policy)) {
+    const perWeek = intervalMs === undefined ? 0 : Math.ceil(WEEK_MS / intervalMs);
+    return { growthBytes: perWeek * storedBytes, cause: 'no retention rule is set, so the backups of the next week need' };
+  }
+  const held = run.catalog.backups.filter(({ copies }) => copies.some((copy) => copy.store === store && copy.data === 'present'));
+  // The rules count each generation separately, so the backups of earlier ones do not make way.
+  const replaceable = held.filter((backup) => backup.generationId === run.assignment.generationId);
+  const replaceableBytes = replaceable.reduce((sum, { manifest }) => sum + manifest.stored.bytes, 0);
+  const kept = keptCountOf(policy, intervalMs ?? HOUR_MS);
+  return {
+    growthBytes: Math.max(0, kept * storedBytes - replaceableBytes),
+    cause: `its rules (${describePolicy(policy)}) keep about ${kept} backups of ${formatBytes(storedBytes)}, which need`,
+  };
+}
+
+/** Without a configured schedule, only the stored backups show how often a timer runs. */
+function intervalOf({ cluster: { backup }, catalog, startedAt }: SnapshotRun): number | undefined {
+  const scheduledMs = backup.isAgeKnown ? meanGapMs(backup.schedule.cron, startedAt) : undefined;
+  return scheduledMs ?? usualGapMs(catalog.backups);
+}
+
+// § Predicts which uploads the deadline of a backup would cancel.
+
+/**
+ * Returns the stores whose `maxRate` is too low. Without an earlier backup, no compression is assumed, because a copy
+ * after the backup costs less than a cancelled upload.
+ */
+function findThrottledStores({ destinations, assignment, context }: SnapshotRun, plainBytes: number, deadlineMs: number): string[] {
+  const last = assignment.parent?.manifest;
+  const compressionRatio = last === undefined ? 1 : last.stored.bytes / last.plain.bytes;
+  const secondsLeft = Math.max(MIN_GRACE_PERIOD_MS, deadlineMs - Date.now()) / 1000;
+  const neededRate = (plainBytes * compressionRatio) / secondsLeft;
+  const isThrottled = (name: string): boolean => {
+    const store = context.config.stores[name];
+    const maxRate = store !== undefined && 'maxRate' in store ? store.maxRate : 0;
+    return maxRate > 0 && maxRate < neededRate;
+  };
+  return destinations.ready.map(({ name }) => name).filter(isThrottled);
 }

@@ -13,7 +13,7 @@ import { type ErrorDetails, errorDetails, WardenError } from '../../errors.ts';
 import { temporaryName } from '../../disk/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { hasIntactBytes, readVerdict, verifySegment } from '../../verify/verify-segment.ts';
-import { prepareSpoolDirectory } from '../take/stores/spool-directory.ts';
+import { prepareSpoolDirectory } from '../take/spool-directory.ts';
 
 export interface SegmentCopyRequest {
   readonly catalog: Catalog;

@@ -1,12 +1,16 @@
-/** What the files of one `import` command share. Reading it again for each file would take quadratic time. */
+/** What the files of one `import` command share, and when each was taken. */
 import { stat } from 'node:fs/promises';
+import { basename, dirname, resolve } from 'node:path';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
+import { isSameCopy, parseTimeInName, SKEW_MS } from '../../catalog/history/import-times.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
+import { usageError } from '../../errors.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { Store } from '../../store/types.ts';
-import { createDater, type DatedFile, type Dater } from './import-time.ts';
+
+// § What the files of one `import` command share. Reading it again for each file would take quadratic time.
 
 export class ImportBatch {
   readonly #files: readonly string[];
@@ -68,4 +72,87 @@ export class ImportBatch {
         stores.every(({ name }) => hasCompleteCopy(backup, name)),
     )?.manifest;
   }
+}
+
+// § Determines when a snapshot was taken, from the name of the file or its directory, or from its modification time.
+
+export interface DatedFile {
+  readonly path: string;
+  readonly modified: Date;
+}
+
+export interface SnapshotTime {
+  readonly time: Date;
+  /** The time only shows when the file was copied. */
+  readonly undated: boolean;
+}
+
+/** @throws WardenError `usage` for a time in the future, because the backup would count as the newest until then */
+type Dater = (file: DatedFile, now: Date) => SnapshotTime;
+
+/**
+ * @param files all files in this import
+ * @param earlier previously imported files that were dated by their modification time. Their directories are unknown
+ */
+export function createDater(files: readonly DatedFile[], earlier: readonly DatedFile[]): Dater {
+  const distinct = [...new Map(files.map(({ path, modified }) => [resolve(path), modified]))].map(([path, modified]) => ({
+    path,
+    modified,
+  }));
+  const byDirectory = Map.groupBy(distinct, ({ path }) => dirname(path));
+  function namedTimeOf({ path, modified }: DatedFile): Date | undefined {
+    const absolute = resolve(path);
+    // The date in the name of a directory with several snapshots is the date of a copy.
+    const isAlone = (byDirectory.get(dirname(absolute)) ?? []).every((other) => other.path === absolute);
+    return timeFromNames(absolute, modified, isAlone);
+  }
+  const unnamed = distinct.filter((file) => namedTimeOf(file) === undefined);
+  const unnamedEarlier = earlier.filter(({ path, modified }) => parseTimeInName(path, modified) === undefined);
+
+  return (file, now) => {
+    const named = namedTimeOf(file);
+    const time = notInFuture(named ?? file.modified, now);
+    if (named !== undefined) return { time, undated: false };
+    const [absolute, name] = [resolve(file.path), basename(file.path)];
+    const isCopiedWithFile = (other: DatedFile): boolean => isSameCopy(time.getTime(), other.modified.getTime());
+    const undated =
+      unnamed.some((other) => isCopiedWithFile(other) && other.path !== absolute) ||
+      unnamedEarlier.some((other) => isCopiedWithFile(other) && other.path !== name);
+    return { time, undated };
+  };
+}
+
+function timeFromNames(path: string, modified: Date, isAlone: boolean): Date | undefined {
+  const directory = dirname(path);
+  // Scripts also sort snapshots into directories such as 2026/06/25, with the time of day in the file name.
+  const nested = /\/(20\d\d)\/(\d\d)\/(\d\d)$/.exec(directory)?.slice(1).join('-');
+  const clock = /(?<!\d)\d\d[-:_]?\d\d(?:[-:_]?\d\d)?(?!\d)/.exec(basename(path))?.[0] ?? '';
+  return (
+    parseTimeInName(basename(path), modified) ??
+    (nested === undefined ? undefined : parseTimeInName(`${nested}_${clock}`, modified)) ??
+    (isAlone ? parseTimeInName(basename(directory), modified) : undefined)
+  );
+}
+
+/** @throws WardenError `usage` */
+export function parseTimeOption(text: string, now: Date): Date {
+  const time = new Date(/^\d{4}-\d{2}-\d{2}(?:[T ]\d{2}:\d{2}(?::\d{2}(?:\.\d{1,3})?)?)?$/.test(text) ? `${withTime(text)}Z` : text);
+  if (Number.isNaN(time.getTime()) || !/^\d{4}-/.test(text))
+    throw usageError(
+      `--time ${JSON.stringify(text)} is not a time`,
+      'use a time such as 2026-11-22T10:00:00Z; a time without a zone is in UTC',
+    );
+  return notInFuture(time, now);
+}
+
+function withTime(text: string): string {
+  return text.length === 10 ? `${text}T00:00` : text.replace(' ', 'T');
+}
+
+function notInFuture(time: Date, now: Date): Date {
+  if (time.getTime() <= now.getTime() + SKEW_MS) return time;
+  throw usageError(
+    `the snapshot has the time ${time.toISOString()}, which is in the future`,
+    'a clock was wrong; set the correct time with --time',
+  );
 }

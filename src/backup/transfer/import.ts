@@ -1,50 +1,48 @@
-/**
- * Imports a snapshot file from another tool as a backup. No upload completes before the whole file is checked. Only a
- * member could identify its cluster or prove it, so the cluster stays unknown and the backup unproved.
- */
+/** Imports a snapshot file from another tool as a backup. */
 import { createHash, randomBytes, randomInt } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { basename, join } from 'node:path';
-import { diskError } from '../../archive/disk-errors.ts';
-import { collectGarbage, createSweeper } from '../../archive/free-memory.ts';
-import { openFinishedSpool, type OpenArchive } from '../../archive/open.ts';
+import { isAge, MAX_HEADER_LENGTH } from '../../archive/age/age.ts';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
+import { diskError } from '../../archive/disk-errors.ts';
+import { withFile } from '../../archive/file-access.ts';
+import { collectGarbage, createSweeper } from '../../archive/free-memory.ts';
+import { type OpenArchive, openFinishedSpool } from '../../archive/open.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
-import { settingsOf, loadSigner } from '../../catalog/signing.ts';
-import { openGate } from '../../catalog/encryption-gate.ts';
+import { deriveRecipients, findIdentitiesOfHeader, openGate } from '../../catalog/encryption-gate.ts';
+import { loadSigner, settingsOf } from '../../catalog/signing.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
+import { withoutHeadroom } from '../../disk/free-space.ts';
+import { temporaryName } from '../../disk/temporary-files.ts';
 import { refused } from '../../errors.ts';
 import { IMPORTED_GENERATION, newId } from '../../format/ids.ts';
-import { dataKey } from '../../format/object-keys.ts';
 import { sanitizeText } from '../../format/manifest.ts';
+import { dataKey } from '../../format/object-keys.ts';
 import type { Signer } from '../../format/signatures.ts';
-import { MANIFEST_SCHEMA, type Manifest } from '../../format/types.ts';
+import { type Manifest, MANIFEST_SCHEMA } from '../../format/types.ts';
 import { RecordCollector } from '../../inspect/index/collect.ts';
-import { openSnapshotFile, requireFile } from '../../inspect/snapshot-file.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
-import type { IntegrityScan, IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
+import { openSnapshotFile, requireFile } from '../../inspect/snapshot-file.ts';
 import { readHead, releaseOf } from '../../mvcc/head.ts';
+import type { IntegrityScan, IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
 import { readStoredMembers } from '../../mvcc/members.ts';
 import { requireKnownSchema } from '../../mvcc/schema.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
 import { withNextBackupHeadroom } from '../../platform/headroom/rule.ts';
-import { withoutHeadroom } from '../../disk/free-space.ts';
-import { temporaryName } from '../../disk/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { type PlainFile, readSnapshot } from '../../verify/read-snapshot.ts';
 import { toolName } from '../../version.ts';
-import type { EncodedSnapshot } from '../take/snapshot/attempt.ts';
-import { Destinations } from '../take/stores/destinations.ts';
-import { gatedStores } from '../take/stores/gated-stores.ts';
-import type { ImportBatch } from './import-batch.ts';
-import { findRecipientsOfFile } from './import-recipients.ts';
+import { Destinations, gatedStores, retryAfterSpoolFailure } from '../take/destinations.ts';
 import { contentFields } from '../take/manifest.ts';
-import { publishEach } from '../take/stores/publish.ts';
-import { checkSpool, neededBytes } from '../take/stores/spool-directory.ts';
-import { retryAfterSpoolFailure } from '../take/stores/spool-retry.ts';
-import { SpoolUploads, type StoreResult, type UploadResult } from '../take/stores/uploads.ts';
+import type { EncodedSnapshot } from '../take/snapshot.ts';
+import { checkSpool, neededBytes } from '../take/spool-directory.ts';
+import { publishEach, SpoolUploads, type StoreResult, type UploadResult } from '../take/uploads.ts';
+import type { ImportBatch } from './import-batch.ts';
+
+// § Imports a snapshot file from another tool as a backup. No upload completes before the whole file is checked. Only a
+// member could identify its cluster or prove it, so the cluster stays unknown and the backup unproved.
 
 export interface ImportRequest {
   readonly cluster: string;
@@ -305,4 +303,16 @@ async function hashFile(path: string, signal: AbortSignal): Promise<string> {
     throw await diskError(error, 'read', path, 0);
   }
   return sha256.digest('hex');
+}
+
+// § Keeps an encrypted snapshot encrypted when it is imported without recipients.
+
+/**
+ * Returns the recipients of the identities that decrypt the file, so that no other identity gains access. An age header
+ * does not name its recipients. The result is empty for a file that is not encrypted.
+ */
+async function findRecipientsOfFile(path: string, identities: readonly string[] = []): Promise<string[]> {
+  const start = await withFile(path, (file) => file.read(0, Math.min(MAX_HEADER_LENGTH, file.size)));
+  if (!isAge(start)) return [];
+  return deriveRecipients(await findIdentitiesOfHeader(start, identities));
 }

@@ -1,12 +1,18 @@
-/** Finds the backups that a store lacks. */
+/** Finds the backups that a store lacks, and the plain ones that it must not get. */
 import { hasCompleteCopy, isIntendedFor, isRetiredOn, sourcesOf } from '../../catalog/copies.ts';
-import { mayBeCopied } from '../../catalog/plain-data.ts';
 import { idOfManifest } from '../../catalog/find.ts';
-import { isEncrypted } from '../../catalog/safeguards.ts';
+import { mayBeCopied, withoutBan } from '../../catalog/plain-data.ts';
 import { wantedOn } from '../../catalog/retention-view.ts';
+import { isEncrypted } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
+import type { ClusterChanges } from '../../changes/cluster-changes.ts';
+import { pendingSegmentsFor } from '../../changes/pending-segments.ts';
 import type { RetentionConfig } from '../../config/types.ts';
+import { command } from '../../util/quote.ts';
+import { count, listText } from '../../util/words.ts';
 import { lacksFiles } from '../files/copy.ts';
+
+// § Finds the backups that a store lacks.
 
 /** Leaves out the backups that the store has archived or would expire again, and plain ones that it must not get. */
 export function missingOn(catalog: Catalog, store: string): Backup[] {
@@ -63,4 +69,39 @@ export function unintendedCopiesFor(catalog: Catalog, store: string, policy: Ret
   if (missing.length === 0) return [];
   const wanted = wantedOn(catalog, store, policy, { unintended: true });
   return missing.filter(({ id }) => wanted.has(id));
+}
+
+// § Keeps plain backups and change log segments from being copied for a cluster that encrypts, and says what stays behind.
+
+/** The plain data that a store lacks, and does not get. */
+export interface SkippedPlainData {
+  readonly to: string;
+  /** The IDs, oldest first. */
+  readonly backups: readonly string[];
+  readonly segments: number;
+}
+
+/**
+ * @param wanted the backups that the store would get if plain data were allowed
+ * @returns undefined if nothing is skipped
+ */
+export function skippedPlainDataOf(
+  { catalog, changes, to }: { readonly catalog: Catalog; readonly changes: ClusterChanges | undefined; readonly to: string },
+  wanted: readonly Backup[],
+  nowMs: number,
+): SkippedPlainData | undefined {
+  if (catalog.plainDataBan === undefined) return undefined;
+  const backups = wanted.filter((backup) => !isEncrypted(backup)).map(({ id }) => id);
+  const segments = pendingSegmentsFor(withoutBan(catalog), changes, to, nowMs).filter(({ encrypted }) => !encrypted).length;
+  return backups.length + segments === 0 ? undefined : { to, backups, segments };
+}
+
+const MAX_IDS_SHOWN = 5;
+
+export function skippedPlainDataText({ to, backups, segments }: SkippedPlainData): string {
+  const earlier = backups.length > MAX_IDS_SHOWN ? [count(backups.length - MAX_IDS_SHOWN, 'earlier backup')] : [];
+  const changeLog = segments > 0 ? [count(segments, 'change log segment')] : [];
+  const skipped = listText([...backups.slice(-MAX_IDS_SHOWN), ...earlier, ...changeLog]);
+  const copy = command('etcd-warden', 'copy', '--missing', '--to', to, '--accept-less-protection');
+  return `the cluster encrypts its backups, so store ${to} does not get the unencrypted ${skipped}. To copy them anyway, run \`${copy}\``;
 }

@@ -37,7 +37,7 @@ import { ServedSlots } from './slots.ts';
 import { drillStateFile, slotStateFile, type StoreIds } from './state-files.ts';
 import { VerificationSchedule } from './verification-schedule.ts';
 import { type Assess, SuccessionMonitor, type SuccessionStatus } from './succession-monitor.ts';
-import { recordAttempt } from '../../backup/failed-attempts.ts';
+import { recordAttempt } from '../../backup/failures.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import { saveRunNote } from './run-notes.ts';
 

@@ -12,7 +12,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { isKnownTo, mergeSuccessions, type Succession } from '../../format/succession.ts';
 import type { AssessOptions } from '../../backup/succession/assess.ts';
-import type { SuccessionState } from '../../backup/succession/types.ts';
+import type { SuccessionState } from '../../backup/succession/verdict.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { BackupSchedule } from './backup-schedule.ts';
 import type { ClusterContext } from './context.ts';

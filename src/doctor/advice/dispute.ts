@@ -2,7 +2,7 @@
 import { majority } from '../../etcd/cluster/voters.ts';
 import { setupFor } from '../../platform/platform.ts';
 import { memberLocation, type Step } from '../../step.ts';
-import type { Dispute, Party, RivalVoter } from '../../backup/succession/types.ts';
+import type { Dispute, Party, RivalVoter } from '../../backup/succession/verdict.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { namesOf } from '../members/dispute.ts';
 import { restoreSteps, startOrRestart } from './recover.ts';

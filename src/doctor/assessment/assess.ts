@@ -2,7 +2,7 @@
  * The one assessment of a cluster. `status`, `doctor`, the probes, the metrics, the status page and the notifications only
  * select from its result. It uses no clock, disk or network.
  */
-import type { SuccessionState } from '../../backup/succession/types.ts';
+import type { SuccessionState } from '../../backup/succession/verdict.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { isCertificateFault } from '../../telemetry/findings/certificates.ts';

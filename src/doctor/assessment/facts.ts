@@ -2,7 +2,7 @@
 import type { RecordingReport } from '../../changes/recorder/recording-report.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { QuotaWarning, Refusal } from '../../maintenance/planner/types.ts';
-import type { SuccessionState } from '../../backup/succession/types.ts';
+import type { SuccessionState } from '../../backup/succession/verdict.ts';
 import type { BackupFacts, Failure } from '../backups/facts.ts';
 import type { Finding } from '../types.ts';
 import type { QuotaFacts } from '../quota/types.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { useFakeHost } from '../../../test/support/fake-host.ts';
-import { readFailedAttempts, recordAttempt } from '../../backup/failed-attempts.ts';
+import { readFailedAttempts, recordAttempt } from '../../backup/failures.ts';
 import { WardenError } from '../../errors.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import type { BackupTaker } from '../assessment/facts.ts';

@@ -1,6 +1,6 @@
 /** Gathers the facts about the backups for `status` and `doctor`, from the same inventory that the daemon takes. */
 import { hostname } from 'node:os';
-import { type FailedAttempts, readFailedAttempts } from '../../backup/failed-attempts.ts';
+import { type FailedAttempts, readFailedAttempts } from '../../backup/failures.ts';
 import type { LastListing } from '../../backup/inventory/last-listing.ts';
 import type { Listing } from '../../backup/inventory/losses.ts';
 import { type ReviewedListing, reviewListing } from '../../backup/inventory/take-inventory.ts';

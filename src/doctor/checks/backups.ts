@@ -3,7 +3,7 @@
  * assesses its backups itself (daemon/status/findings.ts).
  */
 import { hostname } from 'node:os';
-import { type FailedCopies, readFailedCopies } from '../../backup/failed-copies.ts';
+import { type FailedCopies, readFailedCopies } from '../../backup/failures.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import { readLastListing } from '../../backup/inventory/last-listing.ts';
 import { pendingCopiesFor } from '../../backup/transfer/missing.ts';

@@ -1,6 +1,6 @@
 /** Reports a cluster that may be the real one, although the endpoints have selected another. Pure. */
 import { nameText } from '../../util/names.ts';
-import type { Dispute, Party } from '../../backup/succession/types.ts';
+import type { Dispute, Party } from '../../backup/succession/verdict.ts';
 import type { Finding } from '../types.ts';
 
 export function disputeFinding(dispute: Dispute): Finding {

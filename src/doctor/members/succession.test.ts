@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { sampleSuccession } from '../../../test/support/backups/successions.ts';
 import { clusterViewOf } from '../../../test/support/etcd/membership.ts';
-import type { Side, SuccessionState } from '../../backup/succession/types.ts';
+import type { Side, SuccessionState } from '../../backup/succession/verdict.ts';
 import type { Finding } from '../types.ts';
 import { deferToSuccession, evaluateSuccession } from './succession.ts';
 

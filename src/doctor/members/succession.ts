@@ -1,6 +1,5 @@
 /** Reports clusters that run beside each other after a recovery, and keeps other advice away from them. Pure. */
-import type { Side, SuccessionState } from '../../backup/succession/types.ts';
-import { successionVerdictOf } from '../../backup/succession/verdict.ts';
+import { type Side, type SuccessionState, successionVerdictOf } from '../../backup/succession/verdict.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';

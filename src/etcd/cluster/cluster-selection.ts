@@ -35,7 +35,7 @@ const TIE_HINT = `${OTHER_CLUSTER_HINT}. If these hosts should be one cluster, a
 /**
  * Selects the cluster that a majority of the responding members belong to. Without a majority, selects the only cluster
  * that has quorum. That makes all processes agree on one lock, but does not show which cluster has the real data:
- * src/backup/succession/dispute-verdict.ts decides that, before anything stops or replaces a member.
+ * src/backup/succession/assess.ts decides that, before anything stops or replaces a member.
  * @param hasQuorum whether a member serves a linearizable read
  * @throws WardenError `cluster-ids-disagree`
  */

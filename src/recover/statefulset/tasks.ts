@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { withFile } from '../../archive/file-access.ts';
-import { listClaims, listRecoveries, publishClaim } from '../../backup/succession/claims.ts';
+import { listClaims, listRecoveries, publishClaim } from '../../backup/succession/in-stores.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { takeFingerprints } from '../../catalog/history/fingerprints.ts';
 import { type DataPaths, hasData, walDirectoryOf } from '../../data-dir/data-dir.ts';

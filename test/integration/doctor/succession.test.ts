@@ -15,7 +15,7 @@ import { withStores } from '../../../src/store/stores.ts';
 import { assessSuccession } from '../../../src/backup/succession/assess.ts';
 import { findJoinRefusal } from '../../../src/backup/succession/contest.ts';
 import { readSuccession, writeSuccessions } from '../../../src/backup/succession/in-etcd.ts';
-import { newSuccession } from '../../../src/backup/succession/record.ts';
+import { newSuccession } from '../../../src/backup/succession/in-stores.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import type { Member } from '../../support/etcd/member.ts';

@@ -40,7 +40,7 @@ export const definition = defineCommand({
       const { repeatCommand } = await import('../../rerun.ts');
       const { asCopyLine } = await import('../../../backup/transfer/copy.ts');
       const { copyAsRequested } = await import('../../../backup/transfer/requested-copy.ts');
-      const { skippedPlainDataText } = await import('../../../backup/transfer/plain-copies.ts');
+      const { skippedPlainDataText } = await import('../../../backup/transfer/missing.ts');
       const cluster = await resolveCluster(invocation, sources);
       const { backups, segments, acceptances, skipped, skippedPlain, isIncomplete } = await copyAsRequested(
         {

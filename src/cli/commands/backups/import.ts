@@ -35,7 +35,7 @@ export const definition = defineCommand({
   async run(invocation) {
     const { arguments: files, loaded, context } = invocation;
     const [{ parseTimeOption }, { ImportBatch }, { importSnapshot }] = await Promise.all([
-      import('../../../backup/transfer/import-time.ts'),
+      import('../../../backup/transfer/import-batch.ts'),
       import('../../../backup/transfer/import-batch.ts'),
       import('../../../backup/transfer/import.ts'),
     ]);
