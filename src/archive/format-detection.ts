@@ -1,10 +1,10 @@
-/** Detects whether a file is encrypted, compressed, or must be unpacked with another tool. */
+/**
+ * Detects whether a file is encrypted, compressed, or must be unpacked with another tool. The name is authoritative: otherwise
+ * a damaged first byte would make a compressed file look like a plain one.
+ */
 import { WardenError } from '../errors.ts';
 import { isAge } from './age/age.ts';
 import { skippableLength, ZSTD_MAGIC } from './zstd/frame-header.ts';
-
-// § Detects whether an archive is encrypted or compressed. The name is authoritative: otherwise a damaged first byte
-// would make a compressed file look like a plain one.
 
 /** The number of leading bytes that these functions need. */
 export const MAGIC_LENGTH = 22;

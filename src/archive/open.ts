@@ -1,4 +1,7 @@
-/** Opens an archive for random access: a local file or an object in a store, plain, compressed or encrypted. */
+/**
+ * Opens an archive for random access: a local file or an object in a store, plain, compressed or encrypted. Opening an object
+ * costs two round trips: its size, and then its header and seek table.
+ */
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { withDiskTimeout } from '../disk/disk-timeout.ts';
 import { WardenError } from '../errors.ts';
@@ -11,9 +14,6 @@ import { isCompressed, isEncrypted, MAGIC_LENGTH } from './format-detection.ts';
 import { frameAccess, type ReadRecord, readSeekTable, TAIL_READ_LENGTH } from './zstd/frame-access.ts';
 import { MAX_FRAME_LENGTH } from './zstd/frames.ts';
 import type { Frame } from './zstd/seek-table.ts';
-
-// § Opens an archive for random access: a local file or an object in a store, plain, compressed or
-// encrypted. Opening an object costs two round trips: its size, and then its header and seek table.
 
 export interface OpenOptions {
   readonly signal: AbortSignal;
@@ -175,8 +175,6 @@ function ageAccess(inner: RandomAccess, { headerLength, payloadKey }: AgeKey): R
 function readMagic(access: RandomAccess, signal: AbortSignal): Promise<Buffer> {
   return access.read(0, Math.min(access.size, MAGIC_LENGTH), signal);
 }
-
-// § Random access to the stored bytes of an object, with few round trips.
 
 /** Two adjacent reads are usual in a lookup, because a page may span two frames. More of them mean a scan. */
 const READS_BEFORE_SCAN = 2;

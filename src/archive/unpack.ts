@@ -8,8 +8,6 @@ import type { RandomAccess } from '../boltdb/random-access.ts';
 import { asError, usageError, WardenError } from '../errors.ts';
 import { readBlocks, withFile } from './file-access.ts';
 
-// § Reads a snapshot that a script has compressed with gzip or pigz.
-
 /** The header of gzip, and those of `pigz --zlib` at its levels (RFC 1950). */
 const HEADERS = new Set([0x1f8b, 0x7801, 0x785e, 0x789c, 0x78da]);
 
@@ -39,7 +37,7 @@ export async function* gunzip(file: RandomAccess, name: string, signal: AbortSig
   }
 }
 
-// § Reads the snapshot in a zip archive, as written by RKE, and by RKE2 and k3s with
+// Reads the snapshot in a zip archive, as written by RKE, and by RKE2 and k3s with
 // `--etcd-snapshot-compress` (Go's archive/zip: deflate, sizes after the data, zip64 above 4 GiB).
 //
 // yauzl reads the headers. The data is streamed here, because yauzl does not check the CRC32.

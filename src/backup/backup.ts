@@ -1,4 +1,7 @@
-/** The entry points of a backup. Each attempt is added to the record of runs. */
+/**
+ * The entry points of a backup. Each attempt is added to the record of runs. They decide which clusters to back up;
+ * `take/take-backup.ts` backs up one.
+ */
 import { backupsOfCluster } from '../catalog/generations/owner.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -15,8 +18,6 @@ import type { BackupHooks, BackupRequest, TakenBackup } from './take/backup-run.
 import type { BackupResult } from './take/manifest.ts';
 import type { Relatives } from './take/succession.ts';
 import { takeBackup } from './take/take-backup.ts';
-
-// § The entry points of a backup. They decide which clusters to back up; `take/take-backup.ts` backs up one.
 
 export type { BackupResult } from './take/manifest.ts';
 
@@ -133,8 +134,6 @@ function otherBackupWarning(outcome: TakenBackup | Error): BackupWarning[] {
   const { id, outcome: state } = outcome.result;
   return state === 'skipped' ? [] : [{ code, message: `took the ${state} backup ${id} of ${other}` }];
 }
-
-// § Describes an attempt to take a backup, and adds it to the record of runs.
 
 interface EndedAttempt {
   readonly request: RunRequest & { readonly cluster: string };

@@ -8,7 +8,7 @@ import { sanitizeText } from '../format/manifest.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { BackupResult } from './take/manifest.ts';
 
-// § Keeps in the state directory that scheduled backups fail, for `status` and `doctor`. The stores show that only once
+// Keeps in the state directory that scheduled backups fail, for `status` and `doctor`. The stores show that only once
 // the newest backup is too old, and the same backup may work in root's shell.
 
 export interface FailedAttempts {
@@ -89,7 +89,7 @@ function pathOf(stateDir: string, cluster: string): string {
   return join(stateDir, 'failures', `${cluster}.json`);
 }
 
-// § Keeps in the state directory which stores the last partial backup has failed on, for `doctor`. A listing cannot tell a
+// Keeps in the state directory which stores the last partial backup has failed on, for `doctor`. A listing cannot tell a
 // failed upload from one that still runs.
 
 export interface FailedCopies {

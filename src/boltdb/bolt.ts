@@ -1,4 +1,7 @@
-/** Reads a bbolt database through random access, keeping one page per tree level. */
+/**
+ * Reads a bbolt database through random access, keeping one page per tree level. All functions throw WardenError `bolt-damaged`
+ * for a damaged page. Only `check` detects pages that are used twice or not at all.
+ */
 import { WardenError } from '../errors.ts';
 import { BUCKET_HEADER_LENGTH, type BucketName, bucketTree, displayName, rootTree } from './bucket-header.ts';
 import { damaged, incomplete } from './errors.ts';
@@ -7,9 +10,6 @@ import { branchChildren, childRange, type Children, type Entry, type KeyRange, l
 import type { RandomAccess } from './random-access.ts';
 import { branchFault, clearedElements, leafFault } from './strict.ts';
 import { find, MAX_DEPTH, readBatches, readLastEntry, readPage, type Tree } from './tree.ts';
-
-// § Reads a bbolt database through random access, keeping one page per tree level in memory. All functions throw
-// WardenError `bolt-damaged` for a damaged page. Only `check` detects pages that are used twice or not at all.
 
 export interface Bolt extends BucketParent {
   readonly file: RandomAccess;
@@ -119,7 +119,7 @@ function openBucket(tree: Tree): Bucket {
   };
 }
 
-// § Reads what is left of a damaged tree. Only pages that the tree reaches count: a free page can look intact, but holds
+// Reads what is left of a damaged tree. Only pages that the tree reaches count: a free page can look intact, but holds
 // entries that were deleted long ago.
 
 export interface SurvivingPage {

@@ -1,4 +1,7 @@
-/** Checks the structure of a database. */
+/**
+ * Checks the structure of a database: everything that `bbolt check` covers (tx_check.go), and more (strict.ts). Values and free
+ * pages have no checksum, so corruption there cannot be detected.
+ */
 import { type Bolt, openBolt } from './bolt.ts';
 import { rootTree } from './bucket-header.ts';
 import { Damage, damaged } from './errors.ts';
@@ -6,9 +9,6 @@ import type { Meta } from './meta.ts';
 import { HEADER_LENGTH } from './page.ts';
 import type { RandomAccess } from './random-access.ts';
 import { type Claims, createClaims, findTreeDamage, type TreeVisitor } from './walk.ts';
-
-// § Checks the structure of a database: everything that `bbolt check` covers (tx_check.go), and more (strict.ts). Values
-// and free pages have no checksum, so corruption there cannot be detected.
 
 const META = 0x04;
 
@@ -100,7 +100,7 @@ async function* findFreelistDamage(
   return true;
 }
 
-// § The stored freelist (internal/common/page.go, `FreelistPageIds`): u64 page IDs after the header. If the count in the
+// The stored freelist (internal/common/page.go, `FreelistPageIds`): u64 page IDs after the header. If the count in the
 // header is 0xffff, the first u64 is the real count. On Linux, etcd stores no freelist, and all pages outside the trees
 // are free.
 

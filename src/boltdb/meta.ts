@@ -1,13 +1,11 @@
-/** The two meta pages, which give the byte order, the page size and the root of the current tree. */
+/**
+ * The two meta pages, which give the byte order, the page size and the root of the current tree. Format: go.etcd.io/bbolt,
+ * internal/common/meta.go, version 2, the same in bbolt 1.3 to 1.5. A meta is at offset 16 of its page: magic u32, version u32,
+ * pageSize u32, flags u32, root page u64, root sequence u64, freelist page u64, high-water mark u64, txid u64, checksum u64
+ * (FNV-1a 64 of the 56 bytes before it).
+ */
 import { notBolt } from './errors.ts';
 import type { RandomAccess } from './random-access.ts';
-
-// § The two meta pages, which give the page size and the root of the current tree.
-//
-// Format: go.etcd.io/bbolt, internal/common/meta.go, version 2, the same in bbolt 1.3 to 1.5. A
-// meta is at offset 16 of its page: magic u32, version u32, pageSize u32, flags u32, root page u64,
-// root sequence u64, freelist page u64, high-water mark u64, txid u64, checksum u64 (FNV-1a 64 of
-// the 56 bytes before it).
 
 const MAGIC = 0xed0cdaed;
 const VERSION = 2;

@@ -1,14 +1,14 @@
-/** Applies timeouts to calls to an unresponsive disk, such as a hung NFS mount. */
+/**
+ * Applies timeouts to calls to an unresponsive disk, such as a hung NFS mount. No signal interrupts a call that is blocked in
+ * the kernel: it keeps one of the four pool threads that Node uses for file I/O, DNS lookups and compression. While one call
+ * hangs, further calls to its disk are therefore rejected.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { dirname } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { Semaphore } from '../util/semaphore.ts';
 import { formatDurationShort } from '../util/units.ts';
 import { awaitStore } from './awaited-stores.ts';
-
-// § Applies timeouts to calls to an unresponsive disk, such as a hung NFS mount. No signal interrupts a call that is
-// blocked in the kernel: it keeps one of the four pool threads that Node uses for file I/O, DNS lookups and
-// compression. While one call hangs, further calls to its disk are therefore rejected.
 
 /** A sync is slow while other processes write. The kernel also reports a hung task after this time. */
 const DISK_TIMEOUT_MS = 2 * 60_000;
@@ -169,7 +169,7 @@ function diskOf(path: string): Disk {
   return disks.get(directory)!;
 }
 
-// § Tracks one call to a disk, from its wait for a thread until it returns. Its caller may stop waiting long before that.
+// Tracks one call to a disk, from its wait for a thread until it returns. Its caller may stop waiting long before that.
 
 /** After an abort, a call gets this long to clean up. */
 const ABORT_GRACE_MS = 2_000;
@@ -325,7 +325,7 @@ function closeLate(value: unknown): void {
     void Promise.resolve((value.close as () => unknown)()).catch(() => undefined);
 }
 
-// § Limits the calls to one disk. It may hang at any moment, and must then leave a pool thread for the other stores.
+// Limits the calls to one disk. It may hang at any moment, and must then leave a pool thread for the other stores.
 
 interface Slot {
   readonly limit: ThreadLimit;
@@ -357,7 +357,7 @@ class ThreadLimit {
   }
 }
 
-// § Tracks which stores can still take a running backup. Giving up on a slow store helps only while another one works.
+// Tracks which stores can still take a running backup. Giving up on a slow store helps only while another one works.
 
 export class WorkingStores {
   readonly #listCandidates: () => readonly string[];

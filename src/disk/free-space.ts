@@ -57,7 +57,7 @@ export class StoreFull extends WardenError {
   }
 }
 
-// § Keeps writes out of the headroom: the free space that others on the same disk need. The rule applies to everything
+// Keeps writes out of the headroom: the free space that others on the same disk need. The rule applies to everything
 // that runs inside {@link withHeadroomRule}, so that no writer of a job can forget it.
 
 /**

@@ -1,4 +1,4 @@
-/** Reads and replaces small files outside the stores, such as those in the state directory. */
+/** Reads and replaces small files outside the stores, such as those in the state directory. Root applies the link rule. */
 import { randomBytes } from 'node:crypto';
 import { chmod, constants, link, lstat, mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -9,8 +9,6 @@ import { copyOwner, makeOwnedDirectory } from '../util/owner.ts';
 import { Semaphore } from '../util/semaphore.ts';
 import { syncDirectory } from './directories.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
-
-// § Reads and replaces small files outside the stores, such as those in the state directory. Root applies the link rule.
 
 /** These files are caches. The daemon continues without them if their disk hangs. */
 const IO_TIMEOUT_MS = 20_000;
@@ -70,7 +68,7 @@ export async function replaceFile(
   await writeAtomically(path, write, { synced });
 }
 
-// § Writes a file outside the stores so that it has either its old or its new content, whenever the process ends.
+// Writes a file outside the stores so that it has either its old or its new content, whenever the process ends.
 
 export interface AtomicOptions {
   /** If false, the file may be empty or old after a power loss. */

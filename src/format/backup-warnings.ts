@@ -1,10 +1,10 @@
-/** The warnings of a backup, and those that mark it for later commands. */
+/**
+ * The warnings of a backup, and those that mark it for later commands. Manifests store their codes.
+ *
+ * A shortfall is a backup that is stored, but lacks something that was asked for. It is no success: the exit code, the
+ * heartbeat, the metrics, `status` and the status page all take that from this table.
+ */
 import type { Manifest } from './types.ts';
-
-// § The warnings of a backup. Manifests store their codes.
-//
-// A shortfall is a backup that is stored, but lacks something that was asked for. It is no success: the exit code, the
-// heartbeat, the metrics, `status` and the status page all take that from this table.
 
 interface WarningRow {
   /** Whether the backup falls short of what was configured. An operator must be able to end that, by a fix or an option. */
@@ -115,7 +115,7 @@ export function shortfallsOf({ warnings }: Pick<Manifest, 'warnings'>): string[]
   return warnings.filter(isShortfall).map(({ message }) => message);
 }
 
-// § A backup that lacks host files, or has stale ones, says so in a warning. The newest one's warning becomes a finding.
+// A backup that lacks host files, or has stale ones, says so in a warning. The newest one's warning becomes a finding.
 
 const CODES = ['files-incomplete', 'control-plane-keys-missing'] as const;
 
@@ -135,7 +135,7 @@ export function staleFilesOf(warnings: Manifest['warnings']): { readonly staleFi
   return warning === undefined ? {} : { staleFiles: warning.message };
 }
 
-// § Marks a backup whose member was seen without quorum. The other members may have continued, so its data may be stale.
+// Marks a backup whose member was seen without quorum. The other members may have continued, so its data may be stale.
 
 export const NO_QUORUM_WARNING = 'no-quorum';
 
@@ -143,7 +143,7 @@ export function noQuorumWarningOf({ warnings }: Pick<Manifest, 'warnings'>): str
   return warnings.find(({ code }) => code === NO_QUORUM_WARNING)?.message;
 }
 
-// § Marks the backups of a cluster that has the ID of a restore, but not its data. The format stores this mark as a
+// Marks the backups of a cluster that has the ID of a restore, but not its data. The format stores this mark as a
 // warning in the manifest.
 
 export const RESTORE_LOST_WARNING = 'restored-data-lost';

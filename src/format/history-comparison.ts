@@ -1,7 +1,7 @@
-/** The fingerprints of records, and the result of comparing two histories of etcd by them. */
-
-// § The result of comparing two histories of etcd, such as a backup and a running cluster. Equal IDs and revisions prove
-// little, so the comparisons read records, keys or the raft log. Each caller decides what `unknown` means for it.
+/**
+ * The fingerprints of records, and the result of comparing two histories of etcd by them. Equal IDs and revisions prove little,
+ * so the comparisons read records, keys or the raft log. Each caller decides what `unknown` means for it.
+ */
 
 export type HistoryComparison =
   /** One history continues the other: something matches, and nothing differs. */

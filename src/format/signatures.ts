@@ -1,9 +1,9 @@
-/** Signs stored JSON in the format of `ssh-keygen -Y sign`. */
+/**
+ * Signs stored JSON in the format of `ssh-keygen -Y sign`. The signature covers the object's bytes without the one line that
+ * holds the signature, so `grep -v` and `ssh-keygen -Y verify` can check it (docs/reference/formats.md).
+ */
 import { createHash, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
 import { ED25519, publicKeyLine, RAW_KEY_LENGTH, SPKI_PREFIX, sshNumber, sshStrings } from '../util/ssh-fields.ts';
-
-// § Signs stored JSON. The signature covers the object's bytes without the one line that holds the
-// signature, so `grep -v` and `ssh-keygen -Y verify` can check it (docs/reference/formats.md).
 
 /** Only this exact line may be excluded. Anything else on the line would be unsigned content. */
 const SIGNATURE_LINE = /^ {2}"signature": "([A-Za-z0-9+/=]+)",?\n/m;
@@ -29,7 +29,7 @@ function digestOf(text: string): Buffer {
   return createHash('sha512').update(text.replace(SIGNATURE_LINE, ''), 'latin1').digest();
 }
 
-// § Signatures in the format of `ssh-keygen -Y sign` (OpenSSH's PROTOCOL.sshsig), always with ed25519 and
+// Signatures in the format of `ssh-keygen -Y sign` (OpenSSH's PROTOCOL.sshsig), always with ed25519 and
 // SHA-512. The base64 text without its armor fits on one line of JSON.
 
 /** Distinguishes these signatures from signatures that the same key makes for other purposes. */

@@ -1,8 +1,9 @@
-/** Texts and names that are stored, and parsed when they are read. */
+/**
+ * Texts and names that are stored, and parsed when they are read. They are part of the stored formats
+ * (docs/reference/formats.md), so do not reword any string in this file. No other module may depend on the wording of a stored
+ * text. Pure.
+ */
 import type { Manifest } from './types.ts';
-
-// § Texts that are stored, and parsed when they are read. They are part of the stored formats (docs/reference/formats.md), so do not reword
-// any string in this file. No other module may depend on the wording of a stored text. Pure.
 
 const BACKUP_PURPOSE = 'backup of ';
 
@@ -48,7 +49,7 @@ export function parseLegacyDisagreement(suspect: string): readonly string[] | un
   return [...suspect.slice(DISAGREEMENT.length).matchAll(/(?:^|; )(.+?) has other data than /g)].map(([, name = '']) => name);
 }
 
-// § Stored objects call the ID of a generation `lineage`. These functions convert between that name and `generationId`.
+// Stored objects call the ID of a generation `lineage`. These functions convert between that name and `generationId`.
 
 interface OfGeneration {
   readonly generationId: string | undefined;

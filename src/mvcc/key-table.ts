@@ -116,7 +116,7 @@ function storedLowOf(high: number, low: number): number {
   return high === 0 && low === 0 ? 1 : low | 0;
 }
 
-// § Seeded 64-bit digests, which represent keys when a pass must track millions of them. Two keys collide with a
+// Seeded 64-bit digests, which represent keys when a pass must track millions of them. Two keys collide with a
 // probability of 1 in 2^64, so an unexpected result is recomputed with a different seed before it is trusted.
 
 /**

@@ -7,8 +7,6 @@ import { keyOf, valueOf } from './key-value.ts';
 import { BYTES, varintBytes } from './protobuf.ts';
 import { encodeRevision, isRevision, isTombstone, REVISION_LENGTH } from './revision.ts';
 
-// § Reads the records of a database: its bucket `key`.
-
 /**
  * @throws WardenError `not-etcd` without a bucket `key`. The source throws `bolt-damaged`, and
  * `not-etcd` for a key that is not a revision.
@@ -63,7 +61,7 @@ export async function copyBucket(writer: BoltWriter, from: Bolt, name: Buffer, s
   await target.end();
 }
 
-// § Finds the value of one rarely written key. A database has no index of its keys, and a walk through its tree needs one
+// Finds the value of one rarely written key. A database has no index of its keys, and a walk through its tree needs one
 // read for each page. So this searches the bytes of the file, and looks up only the matches in the tree.
 
 const BLOCK_BYTES = 2 ** 20;

@@ -1,4 +1,7 @@
-/** Reads the state at a revision from records alone. */
+/**
+ * Reads the state at a revision from records alone. A compaction keeps the complete state at its own revision, so every
+ * revision since then can be read.
+ */
 import { WardenError } from '../errors.ts';
 import type { Head } from './head.ts';
 import { createKeyFold } from './key-fold.ts';
@@ -7,9 +10,6 @@ import { keyOf } from './key-value.ts';
 import type { RawRecord, RecordSource } from './records.ts';
 import { isTombstone, mainOf } from './revision.ts';
 import type { Scratch } from './scratch.ts';
-
-// § Reads the state at a revision from records alone. A compaction keeps the complete state at its own
-// revision, so every revision since then can be read.
 
 export type History = Pick<Head, 'revision' | 'compactRevision' | 'compactionFinished'>;
 
@@ -76,7 +76,7 @@ export async function countKeys(source: RecordSource, history: History, revision
   return count;
 }
 
-// § Finds the records that are the last change of a key that exists at a revision: the state at that
+// Finds the records that are the last change of a key that exists at a revision: the state at that
 // revision, which HashKV calls `keep`. Only keys that change above `floor` are tracked, because
 // a finished compaction leaves at most one record of each key below it.
 

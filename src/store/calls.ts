@@ -17,8 +17,6 @@ import { maxRetriesIfRefused } from './refused-connections.ts';
 import type { Tuning } from './tuning.ts';
 import type { UploadWatch } from './upload-watch.ts';
 
-// § Calls an object store with a deadline for each attempt, and retries after transient failures.
-
 /** A refusal is retried too, because a new role takes effect with a delay, and a busy metadata service looks like none. */
 const MAX_CREDENTIALS_RETRIES = 2;
 
@@ -191,7 +189,7 @@ export function truncatedResponseError(missingBytes: number): Error {
   return Object.assign(new Error(`the response ended ${missingBytes} bytes early`), { code: 'ERR_STREAM_PREMATURE_CLOSE' });
 }
 
-// § Starts the error of a request with its likely cause, if a setting of the store contains a literal `${NAME}`.
+// Starts the error of a request with its likely cause, if a setting of the store contains a literal `${NAME}`.
 
 type Failure = Pick<Diagnosis, 'fault' | 'status'>;
 
@@ -211,7 +209,7 @@ function mayCause(option: string, { fault, status }: Failure): boolean {
   return REJECTIONS.has(fault);
 }
 
-// § Keeps ranges from failing a download that one request would have finished. A gateway may allow a number of requests
+// Keeps ranges from failing a download that one request would have finished. A gateway may allow a number of requests
 // per minute, and fewer concurrent ranges use that up all the same.
 
 /** A job reads this many ranges at once, so it gives them up without waiting for a Retry-After. */

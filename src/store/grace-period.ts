@@ -5,8 +5,6 @@ import { MAX_TIMER_MS } from '../util/timeouts.ts';
 import { orAbort, succeeds, wait } from '../util/waiting.ts';
 import type { Store } from './types.ts';
 
-// § Waits for several stores, with a limited grace period for the slowest.
-
 export interface GracePeriod {
   /**
    * Returns the deadline, in `performance.now()` time. It is called again whenever a task settles.
@@ -83,7 +81,7 @@ export async function queryStores<T>(
   return results;
 }
 
-// § Retries stores that have failed while the only other stores hang. Those may take minutes to fail too.
+// Retries stores that have failed while the only other stores hang. Those may take minutes to fail too.
 
 /** Also the delay before the first retry. If another store is healthy, it has responded before then. */
 export const RECOVERY_POLL_MS = 5_000;

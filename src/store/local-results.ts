@@ -1,4 +1,8 @@
-/** Lets a host check backups in stores to which it has read-only access. */
+/**
+ * Lets a host check backups in stores to which it has read-only access. Objects that such a store rejects are kept in a local
+ * directory and appear to be in the store. This applies only to check results and dismissals: a hold, for example, would
+ * protect nothing if it existed only here.
+ */
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { storeIdOf } from '../config/store-locations.ts';
@@ -11,10 +15,6 @@ import { compareKeys } from './keys.ts';
 import { statObject, walk } from './local/list.ts';
 import type { RemoteStore } from './request-size.ts';
 import type { ObjectInfo } from './types.ts';
-
-// § Lets a host check backups in stores to which it has read-only access. Objects that such a store rejects are kept in a
-// local directory and appear to be in the store. This applies only to check results and dismissals: a hold, for
-// example, would protect nothing if it existed only here.
 
 const RESULT_KEY = /^.+\/(?:checks\/[^/]+\/[^/]+-(?:verify|drill|ended)-[^/]+|changes\/[^/]+\/[^/]+\.damaged)$/;
 
@@ -106,7 +106,7 @@ async function* mergeSorted(remote: AsyncIterable<ObjectInfo>, local: AsyncGener
   for (; next.done !== true; next = await local.next()) yield next.value;
 }
 
-// § Chooses the directory for the results that a read-only store rejects. It is named after the store's first name, because
+// Chooses the directory for the results that a read-only store rejects. It is named after the store's first name, because
 // older results have nothing else. A file for each location points to it, so that the results follow a renamed store:
 //
 //     results/bucket/...                the results

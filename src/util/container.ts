@@ -4,8 +4,6 @@ import { resolve } from 'node:path';
 import { isWithin, type Mount, mountOf, readMounts } from './mounts.ts';
 import { tracePath } from './path-trace.ts';
 
-// § Says whether this process runs in our container image, and which of its files disappear with the container.
-
 export const COMPOSE_TUTORIAL = 'docs/tutorials/compose.md';
 
 /** A container's UIDs then differ from the host's, so a `chown` on the host gives the files to another user. */
@@ -86,7 +84,7 @@ function isEphemeral(mount: Mount | undefined, env: NodeJS.ProcessEnv): boolean 
   return mount?.path === '/' || isOwnTmpfs;
 }
 
-// § Advice for our image in a pod, which has no systemd, no kernel log and no tar, and writes only to its volumes.
+// Advice for our image in a pod, which has no systemd, no kernel log and no tar, and writes only to its volumes.
 
 export const READ_ONLY_POD_HINT =
   'a pod can write only to volumes that are mounted read-write (`volumes` and `volumeMounts` in the Helm chart). If this path is on one, check its disk on the node';

@@ -1,4 +1,8 @@
-/** The link rule, for data and WAL directories and for the state directory. */
+/**
+ * The link rule, for data and WAL directories and for the state directory: root follows a symbolic link only if root owns the
+ * link, or if its owner owns the target. The users of etcd and of the service can write there, and could otherwise lead root to
+ * files that are closed to them. Other users follow every link: the kernel checks their permissions.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Stats } from 'node:fs';
 import { constants, lstat, readlink, stat } from 'node:fs/promises';
@@ -7,10 +11,6 @@ import { isAbsolute, join } from 'node:path';
 import { messageWithHint, WardenError } from '../errors.ts';
 import { command } from './quote.ts';
 import { succeeds } from './waiting.ts';
-
-// § The link rule, for data and WAL directories and for the state directory: root follows a symbolic link only if root owns
-// the link, or if its owner owns the target. The users of etcd and of the service can write there, and could otherwise
-// lead root to files that are closed to them. Other users follow every link: the kernel checks their permissions.
 
 /** As in Linux. */
 const MAX_LINKS = 40;
@@ -96,7 +96,7 @@ function isWritableByOthers({ uid, mode }: Stats): boolean {
   return uid !== 0 || isShared;
 }
 
-// § A command continues without the state behind a refused link. Its operator must still learn of the link.
+// A command continues without the state behind a refused link. Its operator must still learn of the link.
 
 const current = new AsyncLocalStorage<{ readonly warn: (message: string) => void; readonly reported: Set<string> }>();
 

@@ -5,7 +5,7 @@ import { isErrno } from './errno.ts';
 import { command } from './quote.ts';
 import { succeeds } from './waiting.ts';
 
-// § Tells an operator who forgot sudo from a service that lacks a permission. Only the latter needs other owners or modes.
+// Tells an operator who forgot sudo from a service that lacks a permission. Only the latter needs other owners or modes.
 
 export const SUDO_HINT = 'run the command with sudo';
 
@@ -43,7 +43,7 @@ export function howToMakePrivate(path: string, env: NodeJS.ProcessEnv, uid = pro
   return `on the host, run \`${command('chown', owner)}\` and \`chmod 600\` on the file that is mounted there. ${ROOTLESS_NOTE}. ${SHARED_FILE_NOTE}`;
 }
 
-// § Tests the permissions of a path, also for a service that passes closed directories with CAP_DAC_READ_SEARCH.
+// Tests the permissions of a path, also for a service that passes closed directories with CAP_DAC_READ_SEARCH.
 
 /** @throws the error of access(2) */
 export async function requireAccess(path: string, mode: number): Promise<void> {

@@ -44,7 +44,7 @@ export function startsWith(bytes: Buffer, prefix: Buffer): boolean {
   return bytes.length >= prefix.length && bytes.compare(prefix, 0, prefix.length, 0, prefix.length) === 0;
 }
 
-// § Replacements for spreading an array into a call, which overflows the stack at some 120 000 elements.
+// Replacements for spreading an array into a call, which overflows the stack at some 120 000 elements.
 
 export function pushAll<Item>(target: Item[], items: Iterable<Item>): void {
   for (const item of items) target.push(item);

@@ -1,7 +1,5 @@
 /** Makes words agree with a number and with their place in a sentence. */
 
-// § Makes words agree with a number.
-
 /** Returns `key` for 1, and otherwise `keys`. Irregular nouns, verbs and phrases give both forms. */
 export function plural(number: number | bigint, one: string, many = `${one}s`): string {
   return Number(number) === 1 ? one : many;

@@ -1,4 +1,4 @@
-/** Verifies what point-in-time recovery reads from each store. */
+/** Verifies what point-in-time recovery reads from each store: every segment of the change log, and its base backups. */
 import { sourcesOf } from '../catalog/copies.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { type ClusterChanges, readClusterChanges } from '../changes/cluster-changes.ts';
@@ -14,8 +14,6 @@ import { plural } from '../util/words.ts';
 import type { VerifyLevel } from './reread.ts';
 import { hasIntactBytes, type SegmentKeys, type SegmentVerdict, verifySegment } from './verify-segment.ts';
 import { verifyCopy, type VerifyLine } from './verify.ts';
-
-// § Verifies what point-in-time recovery reads from each store: every segment of the change log, and its base backups.
 
 export interface ChangeLogRequest {
   readonly level: VerifyLevel;
@@ -156,7 +154,7 @@ function holeAfterNewestBackup({ backups, generations }: Catalog, segments: read
   return { first: reachable.last + 1n, last: stranded.first - 1n };
 }
 
-// § Turns what a verification has read of one store's change log into its result. Pure.
+// Turns what a verification has read of one store's change log into its result. Pure.
 
 export interface ChangeLogLine {
   readonly store: string;

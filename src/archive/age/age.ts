@@ -1,12 +1,12 @@
-/** The header of an age file (age-encryption.org/v1, C2SP age.md), which determines who can decrypt it. */
+/**
+ * The header of an age file (age-encryption.org/v1, C2SP age.md), which determines who can decrypt it. The age-encryption
+ * package creates and decrypts headers. It processes payloads at only 100 MB/s; age-payload.ts uses node:crypto and is five
+ * times as fast.
+ */
 import { hkdfSync, randomBytes } from 'node:crypto';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { isImageInPod, secretKeyHint } from '../../util/container.ts';
-
-// § The header of an age file (age-encryption.org/v1, C2SP age.md), which determines who can decrypt it. The
-// age-encryption package creates and decrypts headers. It processes payloads at only 100 MB/s; age-payload.ts uses
-// node:crypto and is five times as fast.
 
 export const AGE_MAGIC = 'age-encryption.org/v1\n';
 

@@ -1,4 +1,4 @@
-/** Random access to the plain bytes of a zstd file: only the frames that a read needs are decoded. */
+/** Random access to the plain bytes of a seekable zstd file: only the frames that hold them are fetched and decoded. */
 import { crc32 } from 'node:zlib';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { WardenError } from '../../errors.ts';
@@ -7,9 +7,6 @@ import { checkedAccess } from '../file-access.ts';
 import { CHECKSUM_LENGTH, DESCRIPTOR_AT, DESCRIPTOR_CHECKSUM, parseFrameHeader } from './frame-header.ts';
 import { decodeFrame, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
 import { FOOTER_LENGTH, type Frame, frameAt, indexFrames, parseSeekTable, seekTableLength } from './seek-table.ts';
-
-// § Random access to the plain bytes of a seekable zstd file: only the frames that hold them are
-// fetched and decoded.
 
 /** The size of the cache of decoded frames. Tree lookups return to the upper pages repeatedly. */
 export const CACHE_BYTES = 8 * 2 ** 20;
@@ -104,7 +101,7 @@ export function frameAccess(inner: RandomAccess, frames: readonly Frame[], check
   });
 }
 
-// § What a sequential pass records about an archive, so that any part can be re-read later, provided that the archive has
+// What a sequential pass records about an archive, so that any part can be re-read later, provided that the archive has
 // not changed. Without this check, parts of two files could be mistaken for one when a sync or a rollback replaces the
 // object. Size and modification time may not change with the content, and not every S3 server honors If-Match.
 

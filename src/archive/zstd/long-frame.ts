@@ -1,4 +1,4 @@
-/** Decodes a frame of any length as a stream. */
+/** Decodes a frame of any length as a stream. The `zstd` command writes a whole file as one frame. */
 import { Readable } from 'node:stream';
 import { constants, createZstdDecompress } from 'node:zlib';
 import { asError, refused, usageError, WardenError } from '../../errors.ts';
@@ -17,8 +17,6 @@ import {
 } from './frame-header.ts';
 import { MAX_FRAME_LENGTH } from './frames.ts';
 import type { Frame } from './seek-table.ts';
-
-// § Decodes a frame of any length as a stream. The `zstd` command writes a whole file as one frame.
 
 /** `zstd --long=31` has the largest window that zstd writes. */
 const MAX_WINDOW_LOG = 31;
@@ -84,7 +82,7 @@ function decoderError(error: unknown, label: string): WardenError {
   return new WardenError('verification-failed', `${label} is damaged: ${asError(error).message}`, { cause: error });
 }
 
-// § Prepares a zstd stream for Node's decoder, whose older releases drop the rest of a chunk after the end of a frame
+// Prepares a zstd stream for Node's decoder, whose older releases drop the rest of a chunk after the end of a frame
 // (nodejs/node#64741), and report no error for a truncated frame (nodejs/node#64592).
 
 const CHUNK_LENGTH = 2 ** 20;

@@ -1,4 +1,4 @@
-/** Asks whose backups these are, before anything is removed. */
+/** Asks whose backups these are, before anything is removed. src/catalog/generations/evidence.ts decides. */
 import { newestDataLossOf } from '../../catalog/generations/emptied.ts';
 import { howToRecover } from '../../catalog/generations/mismatch.ts';
 import { isOwnerInDoubt, unidentifiedOwnerOf } from '../../catalog/generations/owner.ts';
@@ -17,8 +17,6 @@ import { hex } from '../../etcd/ids.ts';
 import type { Store, StoreNote } from '../../store/types.ts';
 import { readRefusals, refusalsPath } from './refusals.ts';
 import { coversRecordedRules } from './rules-digest.ts';
-
-// § Asks whose backups these are, before anything is removed. src/catalog/generations/evidence.ts decides.
 
 /** A shell may export this variable for etcdctl, and for any cluster. */
 const SHELL_VARIABLE = 'ETCDCTL_ENDPOINTS';

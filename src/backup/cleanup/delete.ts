@@ -1,4 +1,4 @@
-/** Deletes one backup on request, unless a rule protects it. */
+/** Deletes one backup on request, unless a rule protects it. All stores are checked before the first deletion. */
 import { isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
 import { findBackup } from '../../catalog/find.ts';
 import { clearanceByOperator } from '../../catalog/removal/clearance.ts';
@@ -17,8 +17,6 @@ import { command } from '../../util/quote.ts';
 import { listText } from '../../util/words.ts';
 import { pruneFilesOnlyStores } from '../files/prune.ts';
 import { forgetBackup } from '../inventory/last-listing.ts';
-
-// § Deletes one backup on request. All stores are checked before the first deletion.
 
 interface StoreRemoval extends Pick<Removal, 'kept' | 'reason'> {
   readonly store: string;
@@ -74,8 +72,6 @@ export async function deleteBackup(
   if (isGoneEverywhere) await pruneFilesOnlyStores(stores, clearance, new Set([id]), context);
   return { id, removals, warnings: copyBackWarningsOf(backup, catalog, gone, settings?.retention) };
 }
-
-// § Decides whether `delete` may remove a backup. Pure.
 
 export interface DeletionRequest {
   /** An ID, its prefix, or `latest`. */

@@ -8,7 +8,7 @@ import type { RetentionVerdict } from '../../retention/types.ts';
 import type { Store } from '../../store/types.ts';
 import type { BackupLimit } from '../inventory/limits.ts';
 
-// § Reports the backups that a store removed for lack of space although they were waiting for another store.
+// Reports the backups that a store removed for lack of space although they were waiting for another store.
 
 export const DROPPED = 'backups-dropped';
 
@@ -55,7 +55,7 @@ function pathOf(stateDir: string, cluster: string): string {
   return join(stateDir, 'dropped', cluster);
 }
 
-// § The free space that a directory store leaves on its disk, which may be etcd's, before it keeps backups beyond its rules.
+// The free space that a directory store leaves on its disk, which may be etcd's, before it keeps backups beyond its rules.
 
 /** By default, the kubelet evicts pods below 10 % (nodefs) or 15 % (imagefs) of free space, on a disk of any size. */
 const RESERVE_SHARE = 0.2;

@@ -19,8 +19,6 @@ import { pushAll } from '../../util/values.ts';
 import { findRecipientMismatch, hasOwnIdentity, probeReadability, type Readability } from '../identity-check.ts';
 import { pendingCopiesFor, unintendedCopiesFor } from '../transfer/missing.ts';
 
-// § Applies the retention rules of one store to the catalog.
-
 /** @param changes the change log, if there is one, because it needs base backups too */
 export function retentionInputOn(
   catalog: Catalog,
@@ -99,7 +97,7 @@ export function keepsFiles(backup: Backup, store: string, { stores = {} }: Reten
   return hasFilesForOthers(backup, store, others);
 }
 
-// § Keeps the last backup that the identity of this host decrypts, while it decrypts no newer one.
+// Keeps the last backup that the identity of this host decrypts, while it decrypts no newer one.
 
 type Pin = RetentionInput['pins'][number];
 

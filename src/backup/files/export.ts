@@ -21,8 +21,6 @@ import { shortList } from '../../util/words.ts';
 import { readStoredFiles } from '../../verify/stored-files.ts';
 import { READ_LIMITS } from './read.ts';
 
-// § Reads the files that were stored with a backup.
-
 export interface FilesArchive {
   readonly store: string;
   readonly files: StoredFiles;
@@ -87,7 +85,7 @@ function isMissing(error: unknown): boolean {
   return error instanceof WardenError && error.code === 'object-missing';
 }
 
-// § Writes stored files into a directory, with their owner, mode and modification time. The whole archive is validated
+// Writes stored files into a directory, with their owner, mode and modification time. The whole archive is validated
 // before the first file is written: it must not escape the directory or overwrite anything.
 
 interface UnpackOptions {

@@ -1,4 +1,4 @@
-/** Stores the files listed in `backup.files` next to a backup. */
+/** Stores the files listed in `backup.files` next to a backup. A failure here never fails the etcd backup; it becomes a warning. */
 import { realpath } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { FILE_SETS } from '../../config/formats/file-sets.ts';
@@ -19,8 +19,6 @@ import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import { type ArchivedFiles, archiveFiles } from './archive.ts';
 import { type FileProblem, reasonWithAdvice } from './read.ts';
 import { selectFiles } from './selection.ts';
-
-// § Stores the files listed in `backup.files` next to a backup. A failure here never fails the etcd backup; it becomes a warning.
 
 export interface FilesResult {
   /** The number of stored files, directories and symlinks. */
@@ -183,7 +181,7 @@ export class BackupFiles {
   }
 }
 
-// § Tells the paths that the user listed in `backup.files` from those that a preset adds.
+// Tells the paths that the user listed in `backup.files` from those that a preset adds.
 
 /** A hung file system must not block the backup. */
 const RESOLVE_TIMEOUT_MS = 5_000;

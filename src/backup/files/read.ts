@@ -1,4 +1,7 @@
-/** Reads the files and directories listed in `backup.files`, and explains those that a service or a pod cannot see. */
+/**
+ * Reads the files and directories listed in `backup.files`, and explains those that a service or a pod cannot see. A file that
+ * cannot be read is reported, and the others are still stored. Only regular files are opened.
+ */
 import { type BigIntStats, constants } from 'node:fs';
 import { type FileHandle, lstat, open, readdir, readlink, realpath } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
@@ -13,9 +16,6 @@ import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { formatBytes } from '../../util/units.ts';
 import { pushAll } from '../../util/values.ts';
 import { orAbort, succeeds } from '../../util/waiting.ts';
-
-// § Reads the files and directories listed in `backup.files`, for a tar archive. A file that cannot be read is reported,
-// and the others are still stored. Only regular files are opened.
 
 export interface ReadLimits {
   /** The total size of all files, which also limits memory use. */
@@ -260,7 +260,7 @@ function kindOf(stats: BigIntStats): string {
   return stats.isDirectory() ? 'a directory' : 'a device';
 }
 
-// § Explains host files that the service or a pod does not see as root does. Pure.
+// Explains host files that the service or a pod does not see as root does. Pure.
 
 /** Returns how to give access to a file after this error, if the sandbox can be its cause. */
 export function accessAdviceOf(path: string, errno: string | undefined, sandbox: Sandbox | undefined): string | undefined {

@@ -1,4 +1,7 @@
-/** Turns `backup.files` into the paths to store, and determines whether they are enough to build a new control plane. */
+/**
+ * Turns `backup.files` into the paths to store, and determines whether they are enough to build a new control plane. The preset
+ * `kubeadm` includes what the flags of etcd and the API server name.
+ */
 import { lstat, realpath } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { FILE_SETS, pathsOfFiles } from '../../config/formats/file-sets.ts';
@@ -11,8 +14,6 @@ import { isWithin } from '../../util/mounts.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';
 import { READ_LIMITS } from './read.ts';
-
-// § Turns `backup.files` into the paths to store. The preset `kubeadm` includes what the flags of etcd and the API server name.
 
 export interface FileSelection {
   readonly paths: readonly string[];
@@ -92,7 +93,7 @@ async function keepExisting(paths: readonly string[], root: string): Promise<str
   return paths.filter((_, index) => !areMissing[index]);
 }
 
-// § Determines whether the stored files are enough to build a new control plane. The reader reports files that it could not read.
+// Determines whether the stored files are enough to build a new control plane. The reader reports files that it could not read.
 
 /** The names in kubeadm and k0s, in MicroK8s, and in clusters that were set up with cfssl. */
 const SERVICE_ACCOUNT_KEY = /^(?:sa|service-?account)(?:\.key|-key\.pem)$/;

@@ -1,4 +1,8 @@
-/** Discovers and inventories the clusters that are in the configured stores but not in the configuration. */
+/**
+ * Discovers and inventories the clusters that are in the configured stores but not in the configuration: former clusters, and
+ * clusters backed up by other hosts. One pass over each store finds all of them, and only those whose objects have changed are
+ * re-read. With `watch`, each prefix that has clusters below it takes another pass.
+ */
 import { createHash } from 'node:crypto';
 import { assembleCatalog } from '../../catalog/assemble.ts';
 import { maxAgeFor } from '../../catalog/backup-interval.ts';
@@ -22,10 +26,6 @@ import { DAY_MS } from '../../util/units.ts';
 import { type DiscoveryResult, madeProgress, type ScannedCluster } from './discovery-result.ts';
 import { inventoryOf, verificationPolicy } from './inventory.ts';
 import type { BackupLimit } from './limits.ts';
-
-// § Discovers and inventories the clusters that are in the configured stores but not in the configuration: former clusters,
-// and clusters backed up by other hosts. One pass over each store finds all of them, and only those whose objects have
-// changed are re-read. With `watch`, each prefix that has clusters below it takes another pass.
 
 export interface DiscoveryOptions {
   /** The configured clusters, which have their own inventories. */
@@ -236,7 +236,7 @@ function watchPolicyFor(watched: ClusterConfig, { backups }: Catalog, now: Date)
   return { maxAgeMs: maxAgeFor(watched.backup, backups), verification: verificationPolicy(watched, now) };
 }
 
-// § Finds the prefixes of a store that have clusters below them, without listing all the data of other applications.
+// Finds the prefixes of a store that have clusters below them, without listing all the data of other applications.
 
 /** A directory is abandoned after this many consecutive objects that are not ours. That takes ten requests. */
 const MAX_FOREIGN_OBJECTS = 10_000;

@@ -1,4 +1,4 @@
-/** The inventory of a cluster's backups: the plain facts from which their health is derived. */
+/** The inventory of a cluster's backups: the plain facts from which their health is assessed. */
 import { backupsFor, isRestorableFrom, newestFor } from '../../catalog/choice.ts';
 import { unsignedBackups } from '../../catalog/find.ts';
 import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../../catalog/generations/cluster-ids.ts';
@@ -36,8 +36,6 @@ import { type KeptKeys, reviewKeptKeys } from './kept-keys.ts';
 import { ambiguityLimitsOf, type BackupLimit, limitsOf } from './limits.ts';
 import { breakBefore, type ChangeLogBreak, newestChangeOf, type StoreLoss } from './losses.ts';
 import { timelineOf } from './timeline.ts';
-
-// § The inventory of a cluster's backups: the plain facts from which their health is assessed.
 
 /** Times are in ms since the epoch. */
 export interface BackupInventory {
@@ -367,7 +365,7 @@ function inventoryBackupOf({ id, timeMs, manifest, suspect, copies }: Backup): I
   };
 }
 
-// § Finds since when a store has received none of the backups that were meant for it. Pure.
+// Finds since when a store has received none of the backups that were meant for it. Pure.
 
 /** Each time is that of the last backup that may have reached the store, or else of the first that did not. */
 interface Rejections {

@@ -1,4 +1,7 @@
-/** Compares a store with its previous listing, and finds the backups and changes that are gone or damaged. */
+/**
+ * Compares a store with its previous listing, and finds the backups and changes that are gone or damaged. The stores have no
+ * trace of a deleted object, and a new backup would hide that the bucket was emptied. Pure.
+ */
 import { backupsFor } from '../../catalog/choice.ts';
 import { expiryOn, hasExpired, isArchivedOn, isRetiredOn, shorter, sourcesOf } from '../../catalog/copies.ts';
 import { retentionBackup } from '../../catalog/retention-view.ts';
@@ -12,9 +15,6 @@ import { isEmptyPolicy, reasonsByRule } from '../../retention/rules.ts';
 import type { ClusterPolicy, RetentionBackup } from '../../retention/types.ts';
 import { compareBigints, maximum } from '../../util/values.ts';
 import { plural } from '../../util/words.ts';
-
-// § Compares a store with its previous listing, and finds what is gone or damaged although retention would keep it. The
-// stores have no trace of a deleted object, and a new backup would hide that the bucket was emptied. Pure.
 
 interface ListedBackup {
   readonly id: string;
@@ -206,7 +206,7 @@ function isReplaceable(backup: Backup): boolean {
   return sourcesOf(backup).length > 0 && (files.length === 0 || files.includes('present'));
 }
 
-// § Determines whether the newest changes that were stored can still be restored. Pure.
+// Determines whether the newest changes that were stored can still be restored. Pure.
 
 /** Revisions are decimal strings. */
 export interface ChangeLogBreak {

@@ -1,4 +1,8 @@
-/** Finds out whether a predecessor or successor runs beside a cluster, and which one is real if no recovery relates them. */
+/**
+ * Finds out whether a predecessor or successor runs beside a cluster, and which one is real if no recovery relates them. The
+ * successor knows the addresses of the old members from its record. Old members find the record in the stores, or at the
+ * address of their former peer. A cluster that never took part in a recovery costs one read.
+ */
 import { chosenClusterIds } from '../../catalog/generations/chosen-clusters.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
@@ -16,10 +20,6 @@ import { lacksRunningVoters, probeKeptQuorum, probeSlowMembers } from './contest
 import { expectedVoters, type KeyOptions, readAcceptedSize, readSuccession, recordsConcerning, writeSuccessions } from './in-etcd.ts';
 import { dialable, type MemberResponse, probeAddresses } from './member-responses.ts';
 import type { Dispute, Party, RivalVoter, Side, SuccessionState } from './verdict.ts';
-
-// § Finds out whether a predecessor or successor runs beside a cluster. The successor knows the addresses of the old
-// members from its record. Old members find the record in the stores, or at the address of their former peer.
-// A cluster that never took part in a recovery costs one read.
 
 export interface AssessOptions {
   readonly keyPrefix: string;
@@ -212,7 +212,7 @@ function sideOf(clusterId: string, memberResponses: readonly MemberResponse[], v
   };
 }
 
-// § Gathers the facts about clusters that respond beside the selected one, and that no recovery explains.
+// Gathers the facts about clusters that respond beside the selected one, and that no recovery explains.
 
 const LIST_TIMEOUT_MS = 5_000;
 
@@ -289,7 +289,7 @@ function partyOf(clusterId: string, responders: readonly Responder[], listed: re
   };
 }
 
-// § Decides which of two clusters is the real one if no recovery relates them. Neither a quorum nor a majority of the
+// Decides which of two clusters is the real one if no recovery relates them. Neither a quorum nor a majority of the
 // endpoints shows that: hosts that lost their data form a new cluster that has both. Pure.
 
 /**

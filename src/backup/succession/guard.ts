@@ -10,7 +10,7 @@ import { assessSuccession } from './assess.ts';
 import { peekSuccessions, type StoresContext } from './in-stores.ts';
 import { type SuccessionState, successionVerdictOf } from './verdict.ts';
 
-// § Keeps `member replace` from taking the recovered or the surviving cluster for a member that was started by mistake.
+// Keeps `member replace` from taking the recovered or the surviving cluster for a member that was started by mistake.
 
 const HINT = '`etcd-warden doctor` shows both clusters and the next steps';
 
@@ -32,7 +32,7 @@ export async function refuseBesideSuccessor(cluster: ClusterConfig, view: Cluste
   throw refused(`cluster ${state.clusterId} ${why}, so a replacement could destroy the recovered data`, HINT);
 }
 
-// § Assesses a cluster for a command that has not listed the stores, and must work without them.
+// Assesses a cluster for a command that has not listed the stores, and must work without them.
 
 /** @throws only when the signal aborts */
 export async function peekSuccessionState(cluster: ClusterConfig, view: ClusterView, context: StoresContext): Promise<SuccessionState> {

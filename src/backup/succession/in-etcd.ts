@@ -11,8 +11,6 @@ import { graphOf } from '../../format/succession-graph.ts';
 import { decodeSuccessions, encodeSuccessions, isKnownTo, mergeSuccessions, type Succession } from '../../format/succession.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 
-// § Reads and writes the succession records in `<prefix>/succession`.
-
 export interface KeyOptions {
   readonly keyPrefix: string;
   readonly signal: AbortSignal;
@@ -77,7 +75,7 @@ export function recordsConcerning(clusterId: string, copies: readonly Succession
   return graphOf(mergeSuccessions(copies)).familyOf(clusterId).records;
 }
 
-// § Compares the size of a restored cluster with its size before. The size that an operator accepted is in `<prefix>/voters`.
+// Compares the size of a restored cluster with its size before. The size that an operator accepted is in `<prefix>/voters`.
 
 export interface AcceptedSize {
   readonly clusterId: string;

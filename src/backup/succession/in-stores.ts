@@ -1,4 +1,7 @@
-/** Creates, writes and reads the succession records and the claims of recoveries in the stores. */
+/**
+ * Creates, writes and reads the succession records and the claims of recoveries in the stores. A store that is down is a
+ * result, never an error.
+ */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { type FactOutcome, writeGenerationFact } from '../../catalog/facts.ts';
@@ -20,8 +23,6 @@ import { readAhead } from '../../store/read/read-ahead.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
-
-// § Reads and writes the succession records in the stores. A store that is down is a result, never an error.
 
 export type StoresContext = Omit<JobContext, 'progress'>;
 
@@ -109,7 +110,7 @@ export async function askStore<T>(
   return new WardenError('store-slow', `${name} did not respond within ${STORE_TIMEOUT_MS / 1000} s`, { cause: result });
 }
 
-// § Writes and reads the claims of recoveries in the stores. A store that is down never stops a recovery.
+// Writes and reads the claims of recoveries in the stores. A store that is down never stops a recovery.
 
 /** @returns the stores that are worth reading. A store that may not be written can still show a rival. */
 export async function publishClaim(stores: readonly Store[], cluster: string, claim: Claim, context: StoresContext): Promise<Store[]> {
@@ -155,8 +156,6 @@ export async function listRecoveries(
   const [claims, { records }] = await Promise.all([listClaims(stores, cluster, context), listSuccessions(stores, cluster, context)]);
   return { ...claims, successions: records };
 }
-
-// § Creates the record of a recovery.
 
 export interface Recovery extends Pick<
   Succession,

@@ -3,8 +3,6 @@ import type { NewestPoint } from '../../changes/newest-point.ts';
 import { graphOf, isUndone } from '../../format/succession-graph.ts';
 import { type Succession, withChoice } from '../../format/succession.ts';
 
-// § Decides from the records which of the running clusters counts. Pure.
-
 export type SuccessionVerdict =
   /** `rivals` includes this cluster unless it is superseded by one of them. An operator must choose one. */
   | { readonly kind: 'contested'; readonly rivals: readonly string[] }

@@ -13,8 +13,6 @@ import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import type { BackupRun } from './backup-run.ts';
 import { type BackupResult, resultOfConcurrentBackup } from './manifest.ts';
 
-// § Avoids a second snapshot when another process has taken the requested backup.
-
 /** Whether there is already a backup for the scheduled time of the request. */
 export async function isSlotServed(run: BackupRun, catalog: Catalog, view: ClusterView): Promise<boolean> {
   const { coordination, context } = run;
@@ -61,7 +59,7 @@ export function reuseConcurrentBackup(
   return resultOfConcurrentBackup(assignment.parent, targetStoresOf(cluster), lock.waitedFor, context.now().getTime());
 }
 
-// § A command that waited while another process took a backup can often reuse that backup.
+// A command that waited while another process took a backup can often reuse that backup.
 
 /**
  * Whether the newest backup satisfies the command's request. Every backup ends with a write to etcd, which releases its

@@ -17,8 +17,6 @@ import { Destinations } from './destinations.ts';
 import type { BackupResult } from './manifest.ts';
 import type { Relatives } from './succession.ts';
 
-// § The request for one backup of one cluster, and the state that its phases share.
-
 export interface BackupRequest extends HistoryRequest {
   readonly label?: string | undefined;
   /** The scheduled time (RFC 3339). The backup is skipped if another daemon has already taken it. */
@@ -136,8 +134,6 @@ export function openRun(request: BackupRequest, stores: readonly Store[], contex
     },
   };
 }
-
-// § Runs an advisory step of a backup, and turns its failure into a warning.
 
 /** The share of the remaining `backup.timeout` that one step may use. After a hung step, there must be time to publish. */
 const MAX_TIME_SHARE = 0.25;

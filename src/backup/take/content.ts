@@ -18,7 +18,7 @@ import { count } from '../../util/words.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import type { AttemptResult } from './snapshot.ts';
 
-// § Checks that the first backup after a restore has the restored data. Key counts decide nothing, because leases expire.
+// Checks that the first backup after a restore has the restored data. Key counts decide nothing, because leases expire.
 
 interface Snapshot {
   readonly db: Bolt;
@@ -82,7 +82,7 @@ export async function countClientLeases(db: Bolt, signal: AbortSignal): Promise<
   return leases;
 }
 
-// § A snapshot contains only the v3 data. Up to etcd 3.5, clients such as older Patroni and flannel can use the v2 store instead.
+// A snapshot contains only the v3 data. Up to etcd 3.5, clients such as older Patroni and flannel can use the v2 store instead.
 
 export interface V2Data extends V2Api {
   /** A member that serves the data. */

@@ -1,4 +1,4 @@
-/** Tracks the target stores of a backup, and the outcome for each. */
+/** Tracks the target stores of a backup, and the outcome for each. If one store fails, the others continue. */
 import type { Gate } from '../../catalog/encryption-gate.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
@@ -11,8 +11,6 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { prepareSpoolDirectory } from './spool-directory.ts';
 import type { StoreResult, UploadResult } from './uploads.ts';
-
-// § Tracks the target stores of a backup and the outcome for each. If one store fails, the others continue.
 
 /** How long to wait for the other stores once one has responded. A healthy store needs a tenth of this time. */
 export const SLOW_STORE_GRACE_MS = 3_000;
@@ -272,7 +270,7 @@ function allStoresFailedError(results: readonly StoreResult[]): WardenError {
   return new AllStoresFailed(results);
 }
 
-// § Puts the gate before the stores of a plain backup. A store may join the backup at any time, so each call passes it.
+// Puts the gate before the stores of a plain backup. A store may join the backup at any time, so each call passes it.
 
 /** Returns the stores themselves if the backup is encrypted. */
 export function gatedStores(stores: readonly Store[], gate: Gate): readonly Store[] {
@@ -305,7 +303,7 @@ function gatedStore(store: Store, gate: Gate): Store {
   };
 }
 
-// § All stores read the spool. If it lies in a store that fails, the others lose the backup too, so it is taken again.
+// All stores read the spool. If it lies in a store that fails, the others lose the backup too, so it is taken again.
 
 /** The codes of a spool that cannot be written or read. */
 const SPOOL_ERROR_CODES: ReadonlySet<ErrorCode> = new Set(['disk-full', 'disk-failed']);
@@ -377,7 +375,7 @@ function withEarlierFailures(error: unknown, dropped: readonly DroppedStore[]): 
   return new WardenError(error.code, `${error.message}; before that, ${earlier}`, { hint: error.hint, cause: error });
 }
 
-// § Uploads a backup to stores that were unavailable when it started and have recovered, as long as no other store has
+// Uploads a backup to stores that were unavailable when it started and have recovered, as long as no other store has
 // it. The other stores may hang for minutes.
 
 /**

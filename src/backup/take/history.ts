@@ -34,8 +34,6 @@ import type { Head } from '../../mvcc/head.ts';
 import { count } from '../../util/words.ts';
 import type { Verdict } from '../../verify/proof/verdict.ts';
 
-// § Compares the records of a snapshot with those of the last backups.
-
 /** If no record of the newest backup is left, earlier ones are compared. */
 const MAX_COMPARED_BACKUPS = 8;
 
@@ -207,8 +205,6 @@ function comparableBackups({ backups }: Catalog, generationId: string): Backup[]
     .reverse();
 }
 
-// § Estimates how stale the data of a member may be. Pure.
-
 export interface LagInput {
   /** The revision of the member's snapshot. */
   readonly revision: bigint;
@@ -246,7 +242,7 @@ export function lackedQuorum(status: MemberStatus, leaderAtEnd: bigint, view: Cl
   return status.leader === 0n && leaderAtEnd === 0n;
 }
 
-// § Chooses the source of a backup while members have diverged: a side that continues the backed-up history, and
+// Chooses the source of a backup while members have diverged: a side that continues the backed-up history, and
 // otherwise the majority. The majority alone is not enough, because it may be the side that lost its data.
 
 export class SideChoice {

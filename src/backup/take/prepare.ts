@@ -25,7 +25,7 @@ import { gatedStores, SLOW_STORE_GRACE_MS } from './destinations.ts';
 import type { PublishedBackup, UnpublishedBackup } from './publish-backup.ts';
 import { learnSuccessions, runningRelatives, supersededWarning } from './succession.ts';
 
-// § Probes the members, and acquires the lock of the cluster that they belong to.
+// Probes the members, and acquires the lock of the cluster that they belong to.
 
 /** If etcd cannot grant the lock, the backup continues with a warning. The caller releases the lock, also after an error. */
 export async function probeAndLock(run: BackupRun): Promise<ClusterView> {
@@ -67,8 +67,6 @@ export async function probeAgainIfStale({ access, lock, context }: BackupRun, ca
   // Only the quorum tells a restored cluster from a lagging survivor.
   return looksNew(fresh) ? confirmQuorum(access, fresh, context.signal) : fresh;
 }
-
-// § Lists the stores before a backup, and updates that listing afterwards.
 
 /** Longer than {@link SLOW_STORE_GRACE_MS}, because a backup that does not find its history would start a new one. */
 const HISTORY_LISTING_TIMEOUT_MS = 30_000;
@@ -120,7 +118,7 @@ export function catalogForRetention(
   return withNewBackup(catalog, manifest, facts, isSigned);
 }
 
-// § Passes a backup through the gate: it gets its recipients, or is stored plain where that is allowed, or is refused.
+// Passes a backup through the gate: it gets its recipients, or is stored plain where that is allowed, or is refused.
 
 /**
  * @returns the run with its recipients, and with stores that refuse plain data if they must
@@ -149,7 +147,7 @@ async function refuseBesideEncrypted({ cluster, destinations, context }: BackupR
   );
 }
 
-// § Loads the signing key, and warns if a backup has less protection than earlier ones or than its configuration suggests.
+// Loads the signing key, and warns if a backup has less protection than earlier ones or than its configuration suggests.
 
 /** A key that cannot be loaded is a shortfall and no failure, because a backup without a signature is better than none. */
 export function openSigner(run: SnapshotRun): Signer | undefined {

@@ -27,8 +27,6 @@ import { clusterText, memberText } from '../../util/names.ts';
 import type { KeyEstimate } from '../../verify/proof/history.ts';
 import { PROGRESS_INTERVAL_MS, SpoolUploads, type UploadResult } from './uploads.ts';
 
-// § Receives a snapshot from a member, and records the member's status before and after the stream.
-
 /** What the member reports after its stream has ended. */
 interface StreamEnd {
   /** The revision before and after the stream. */
@@ -106,7 +104,7 @@ export function noSnapshotError(cluster: string, failures: readonly { readonly e
   });
 }
 
-// § One attempt to take a backup from one member. The stream goes through the spool to all stores concurrently. The data
+// One attempt to take a backup from one member. The stream goes through the spool to all stores concurrently. The data
 // becomes visible in a store only after the snapshot has passed the history check and the integrity scan.
 
 export interface ReceiveOptions extends ScanOptions {
@@ -294,7 +292,7 @@ async function readStream(
   }
 }
 
-// § Scans a snapshot for damage while it streams by, and collects the records for the key index in the same pass.
+// Scans a snapshot for damage while it streams by, and collects the records for the key index in the same pass.
 
 interface ScanOptions {
   readonly spoolDirectory: string;

@@ -24,8 +24,6 @@ import type { SnapshotTarget } from './snapshot.ts';
 import { checkSpool, neededBytes } from './spool-directory.ts';
 import { MIN_GRACE_PERIOD_MS } from './uploads.ts';
 
-// § Prepares the stores and the spool that a snapshot is written to.
-
 /** @throws WardenError if no store can accept the largest database of the candidates, or the spool cannot */
 export async function prepareTarget(
   run: SnapshotRun,
@@ -70,7 +68,7 @@ export async function prepareTarget(
   };
 }
 
-// § Checks that a backup has space. Makes room by removing leftovers and, if the request allows it, backups that retention can spare.
+// Checks that a backup has space. Makes room by removing leftovers and, if the request allows it, backups that retention can spare.
 
 export class StoreSpace {
   readonly #run: SnapshotRun;
@@ -227,7 +225,7 @@ function isDiskFull(error: unknown): error is WardenError {
   return error instanceof WardenError && error.code === 'disk-full';
 }
 
-// § Predicts whether the backups that a directory store is going to keep fit on its disk.
+// Predicts whether the backups that a directory store is going to keep fit on its disk.
 
 const WEEK_MS = 7 * 24 * HOUR_MS;
 /** A disk with room for this many more backups needs no attention yet, whatever the rules keep. */
@@ -295,8 +293,6 @@ function intervalOf({ cluster: { backup }, catalog, startedAt }: SnapshotRun): n
   const scheduledMs = backup.isAgeKnown ? meanGapMs(backup.schedule.cron, startedAt) : undefined;
   return scheduledMs ?? usualGapMs(catalog.backups);
 }
-
-// § Predicts which uploads the deadline of a backup would cancel.
 
 /**
  * Returns the stores whose `maxRate` is too low. Without an earlier backup, no compression is assumed, because a copy

@@ -1,4 +1,7 @@
-/** The phases of one backup of one cluster, in order, and the choice of the member that it streams from. */
+/**
+ * The phases of one backup of one cluster, in order, and the choice of the member that it streams from. An incomplete backup is
+ * never visible in a store, because the data is written first, then the acceptance of a new generation, and the manifest last.
+ */
 import { randomBytes } from 'node:crypto';
 import { OtherClusterError, refusalOf } from '../../catalog/generations/refusal.ts';
 import type { Catalog } from '../../catalog/types.ts';
@@ -43,9 +46,6 @@ import { buildManifest, publishBackup } from './publish-backup.ts';
 import { memberFailureOf, noSnapshotError, receiveFrom, type SnapshotTarget, type StreamedSnapshot } from './snapshot.ts';
 import { prepareTarget, StoreSpace } from './space.ts';
 import { discardUploads } from './uploads.ts';
-
-// § The phases of one backup of one cluster, in order. An incomplete backup is never visible in a store, because the data
-// is written first, then the acceptance of a new generation, and the manifest last.
 
 /** @throws WardenError when no store has the backup */
 export async function takeBackup(
@@ -158,7 +158,7 @@ function timeoutError({ name, backup }: ClusterConfig, cause: unknown): WardenEr
   });
 }
 
-// § Chooses the members to stream from, and tries them until one delivers a usable snapshot.
+// Chooses the members to stream from, and tries them until one delivers a usable snapshot.
 
 interface Sources {
   /** In the order in which to try them. */

@@ -14,8 +14,6 @@ import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import { confirmStored } from './confirm.ts';
 
-// § Uploads a spool to the stores while it grows.
-
 export const PROGRESS_INTERVAL_MS = 100;
 
 export interface StoreResult {
@@ -125,7 +123,7 @@ export async function upload(
   }
 }
 
-// § Writes the manifest, which makes the backup visible. Each store gets it as soon as its own data
+// Writes the manifest, which makes the backup visible. Each store gets it as soon as its own data
 // is confirmed, so that a slow store does not delay the others.
 
 export interface PublishOptions {
@@ -239,7 +237,7 @@ async function publishOne(
   }
 }
 
-// § Removes what a failed backup has uploaded. A sweep waits for a newer backup, so repeated failures would fill the store.
+// Removes what a failed backup has uploaded. A sweep waits for a newer backup, so repeated failures would fill the store.
 
 /** The backup may have failed because the process must stop, or because a store hangs. */
 const DISCARD_TIMEOUT_MS = 3_000;

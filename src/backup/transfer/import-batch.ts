@@ -10,7 +10,7 @@ import { usageError } from '../../errors.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { Store } from '../../store/types.ts';
 
-// § What the files of one `import` command share. Reading it again for each file would take quadratic time.
+// What the files of one `import` command share. Reading it again for each file would take quadratic time.
 
 export class ImportBatch {
   readonly #files: readonly string[];
@@ -74,7 +74,7 @@ export class ImportBatch {
   }
 }
 
-// § Determines when a snapshot was taken, from the name of the file or its directory, or from its modification time.
+// Determines when a snapshot was taken, from the name of the file or its directory, or from its modification time.
 
 export interface DatedFile {
   readonly path: string;

@@ -1,4 +1,7 @@
-/** Imports a snapshot file from another tool as a backup. */
+/**
+ * Imports a snapshot file from another tool as a backup. No upload completes before the whole file is checked. Only a member
+ * could identify its cluster or prove it, so the cluster stays unknown and the backup unproved.
+ */
 import { createHash, randomBytes, randomInt } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -40,9 +43,6 @@ import type { EncodedSnapshot } from '../take/snapshot.ts';
 import { checkSpool, neededBytes } from '../take/spool-directory.ts';
 import { publishEach, SpoolUploads, type StoreResult, type UploadResult } from '../take/uploads.ts';
 import type { ImportBatch } from './import-batch.ts';
-
-// § Imports a snapshot file from another tool as a backup. No upload completes before the whole file is checked. Only a
-// member could identify its cluster or prove it, so the cluster stays unknown and the backup unproved.
 
 export interface ImportRequest {
   readonly cluster: string;
@@ -305,7 +305,7 @@ async function hashFile(path: string, signal: AbortSignal): Promise<string> {
   return sha256.digest('hex');
 }
 
-// § Keeps an encrypted snapshot encrypted when it is imported without recipients.
+// Keeps an encrypted snapshot encrypted when it is imported without recipients.
 
 /**
  * Returns the recipients of the identities that decrypt the file, so that no other identity gains access. An age header

@@ -12,8 +12,6 @@ import { command } from '../../util/quote.ts';
 import { count, listText } from '../../util/words.ts';
 import { lacksFiles } from '../files/copy.ts';
 
-// § Finds the backups that a store lacks.
-
 /** Leaves out the backups that the store has archived or would expire again, and plain ones that it must not get. */
 export function missingOn(catalog: Catalog, store: string): Backup[] {
   const allowed = catalog.backups.filter((backup) => mayBeCopied(catalog, isEncrypted(backup)));
@@ -71,7 +69,7 @@ export function unintendedCopiesFor(catalog: Catalog, store: string, policy: Ret
   return missing.filter(({ id }) => wanted.has(id));
 }
 
-// § Keeps plain backups and change log segments from being copied for a cluster that encrypts, and says what stays behind.
+// Keeps plain backups and change log segments from being copied for a cluster that encrypts, and says what stays behind.
 
 /** The plain data that a store lacks, and does not get. */
 export interface SkippedPlainData {

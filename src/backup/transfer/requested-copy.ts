@@ -1,4 +1,4 @@
-/** Runs the copy that an operator has asked for, of one backup or of all that a store lacks, and says what it leaves behind. */
+/** Runs the copy that an operator has asked for: of one backup, or of all that the destinations lack. */
 import { backupsFor } from '../../catalog/choice.ts';
 import { isArchivedOn, isRetiredOn, possibleSourcesOf, sourcesOf } from '../../catalog/copies.ts';
 import { type Gate, openGate } from '../../catalog/encryption-gate.ts';
@@ -22,8 +22,6 @@ import { copyFacts, hasOtherCluster, listMissingAcceptances, missingChecksOf } f
 import { copySegments, type SegmentCopyLine } from './copy-segments.ts';
 import { type CopyLine, tryCopy, tryGate } from './copy.ts';
 import { isPresent, missingOn, pendingCopiesFor, type SkippedPlainData, skippedPlainDataOf, unusableManifestsOf } from './missing.ts';
-
-// § Runs the copy that an operator has asked for: of one backup, or of all that the destinations lack.
 
 export interface CopyRequest {
   readonly cluster: string;
@@ -179,7 +177,7 @@ function findOnSources(catalog: Catalog, { sources, rerun = String }: CopyReques
   return findAcceptedBackup(searched, id, rerun);
 }
 
-// § Says what a requested copy leaves behind, and what may not belong in its destination.
+// Says what a requested copy leaves behind, and what may not belong in its destination.
 
 /** A backup that another store has, and that `copy --missing` does not try. missing.ts has the unencrypted ones. */
 interface SkippedBackup {

@@ -1,11 +1,8 @@
-/** Encodes pages as bbolt does, and collects them into blocks for a sink. */
+/** Encodes pages as bbolt does (internal/common/inode.go): header, element table, then keys and values without gaps. */
 import { asError } from '../../errors.ts';
 import { BUCKET_HEADER_LENGTH } from '../bucket-header.ts';
 import { type ByteOrder, fnv1a64 } from '../meta.ts';
 import { BRANCH, ELEMENT_LENGTH, HEADER_LENGTH, LEAF, tableLength } from '../page.ts';
-
-// § Encodes pages as bbolt does (internal/common/inode.go): header, element table, then keys and
-// values without gaps.
 
 export function writeHeader(
   into: Buffer,
@@ -79,7 +76,7 @@ export async function writeMetaPages(sink: PageSink, { pageSize, root, pages, tx
   }
 }
 
-// § Collects consecutive pages into blocks for the sink: writing a megabyte costs about as much as
+// Collects consecutive pages into blocks for the sink: writing a megabyte costs about as much as
 // writing one page.
 
 const BLOCK_LENGTH = 2 ** 20;

@@ -1,14 +1,12 @@
-/** Computes CRC32C in WebAssembly. */
+/**
+ * Computes CRC32C in WebAssembly. The data is cut into sixteen equal streams, one per lane, whose sums are combined at the end.
+ * A step takes one byte of each stream: state = table[low byte ^ byte] ^ state >> 8. CRC is linear, so the table of 256 is
+ * split into two of 16. One instruction looks up all lanes in such a table. The four bytes of a state are in four vectors, so
+ * that shifting by a byte costs nothing.
+ *
+ * A whole `verify` is measurably faster with this than with hash-wasm (docs/contributing/decisions/backups-and-proof.md).
+ */
 import { apply, BYTE_TABLE, compose, ONE_BYTE, type Operator } from './tables.ts';
-
-// § Computes CRC32C in WebAssembly. The data is cut into sixteen equal streams, one per lane, whose
-// sums are combined at the end. A step takes one byte of each stream: state = table[low byte ^
-// byte] ^ state >> 8. CRC is linear, so the table of 256 is split into two of 16. One instruction
-// looks up all lanes in such a table. The four bytes of a state are in four vectors, so that
-// shifting by a byte costs nothing.
-//
-// A whole `verify` is measurably faster with this than with hash-wasm
-// (docs/contributing/decisions/backups-and-proof.md).
 
 const LANES = 16;
 const ROW = 16;
@@ -238,7 +236,7 @@ function filled(value: number): Code {
   return Array.from({ length: 16 }, () => value);
 }
 
-// § Encodes the WebAssembly instructions and module sections that program.ts needs. Section and
+// Encodes the WebAssembly instructions and module sections that the program needs. Section and
 // opcode numbers are those of the core specification, release 2.0 with relaxed SIMD (binary format,
 // modules and instructions).
 

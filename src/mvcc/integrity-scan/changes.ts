@@ -1,13 +1,12 @@
-/** Finds the records that are the last change of a live key, and checks that the history is continuous. */
+/**
+ * Finds the records that are the last change of a live key, and checks that the history is continuous. Only keys that changed
+ * after the last finished compaction are tracked, because a compaction leaves at most one record per key.
+ */
 import { createKeyFold, type KeyFold } from '../key-fold.ts';
 import type { Scratch } from '../scratch.ts';
 import { RECORD, TOMBSTONE_BIT } from './leaf-reader.ts';
 import type { OrderedLeaves } from './leaf-table.ts';
 import { type PassInput, visitRecords } from './record-pass.ts';
-
-// § Finds the records that are the last change of a live key, and checks that the changes above the compact revision are
-// continuous. Only keys that changed after the last finished compaction are tracked, because a compaction leaves at
-// most one record per key.
 
 /** Larger key tables spill to scratch files. This size holds 390,000 keys that changed since the last compaction. */
 const FOLD_BYTES = 16 * 2 ** 20;
@@ -199,7 +198,7 @@ function follows(version: number, created: number, before: number, createdBefore
   return before !== DELETED && version === (before + 1) % 2 ** 32 && created === createdBefore;
 }
 
-// § Finds the records that are the last change of a live key, like changes.ts, but without the continuity check. Only
+// Finds the records that are the last change of a live key, as above, but without the continuity check. Only
 // keys that were changed or deleted after their creation are tracked.
 
 const ROW_UPDATE = 0;

@@ -1,4 +1,7 @@
-/** The integrity scan of a snapshot: a pass in file order, then the tree, then the changes. */
+/**
+ * The integrity scan of a snapshot: a pass in file order, then the tree, then the changes of each key. types.ts defines the
+ * contract.
+ */
 import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { checkContinuity } from '../continuity.ts';
@@ -20,8 +23,6 @@ import { BranchCache, type LeafListener, PageScanner } from './page-scanner.ts';
 import { RecordTable } from './record-table.ts';
 import { rereadLeaves } from './reread.ts';
 import type { IntegrityScan, IntegrityScanResult, ReportedTree } from './types.ts';
-
-// § The integrity scan of a snapshot: a pass in file order, then the tree, then the changes of each key. types.ts defines the contract.
 
 /**
  * In a store that is never compacted, all records are history. Above this many records, the per-key continuity check is
@@ -209,7 +210,7 @@ function totalsOf(leaves: LeafTable, order: Uint32Array, floor: number): Totals 
   return { recordCount, inHistory, keyCount, kubernetes, encryptedAtRest };
 }
 
-// § Scans a snapshot by walking all records in key order. This is slower for most files, but also handles revisions beyond 2^53.
+// Scans a snapshot by walking all records in key order. This is slower for most files, but also handles revisions beyond 2^53.
 
 /** @throws WardenError `not-etcd`, `history-broken`, `bolt-damaged` */
 async function scanByTreeWalk(
@@ -247,7 +248,7 @@ async function hasKubernetesKeys(source: RecordSource, signal: AbortSignal): Pro
   return false;
 }
 
-// § Computes HashKV (hash-kv.ts) from the checksums of leaves, and from those of single records where
+// Computes HashKV (hash-kv.ts) from the checksums of leaves, and from those of single records where
 // only some records of a leaf count.
 
 export interface SumInput extends OrderedLeaves {

@@ -1,4 +1,7 @@
-/** The pass in file order. */
+/**
+ * The pass in file order. It scans every page whose header looks like a branch or leaf, which may include free pages. Its
+ * results are therefore provisional until the tree has been walked, and overlapping runs are all scanned.
+ */
 import { type Meta, parseMeta } from '../../boltdb/meta.ts';
 import { BRANCH, ELEMENT_LENGTH, HEADER_LENGTH, LEAF } from '../../boltdb/page.ts';
 import { type Crc32cInstance, createCrc32cInstance, DATA_AT } from '../crc32c/program.ts';
@@ -6,9 +9,6 @@ import type { Scratch, ScratchFile } from '../scratch.ts';
 import type { LeafLocation, LeafReader } from './leaf-reader.ts';
 import { LeafTable } from './leaf-table.ts';
 import type { RecordTable } from './record-table.ts';
-
-// § The pass in file order. It scans every page whose header looks like a branch or leaf, which may include free pages.
-// Its results are therefore provisional until the tree has been walked, and overlapping runs are all scanned.
 
 const META_AT = HEADER_LENGTH;
 const META_LENGTH = 64;
@@ -164,7 +164,7 @@ export class PageScanner {
   }
 }
 
-// § Keeps the branch pages that pass by in file order, for the walk of the tree. Re-reading one would decode an entire
+// Keeps the branch pages that pass by in file order, for the walk of the tree. Re-reading one would decode an entire
 // frame, and an 8 GiB database has a branch in nearly every frame. A branch that is not kept is still re-read, so a
 // scratch disk that fails or lags only ends the caching.
 

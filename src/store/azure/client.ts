@@ -1,4 +1,7 @@
-/** Creates the SDK client, and recreates it when a secret or the CA file changes. */
+/**
+ * Creates the SDK client, and recreates it when a secret or the CA file changes. The SDK's own retries are disabled, because
+ * container.ts counts attempts and sets a deadline for each.
+ */
 import { Agent as HttpAgent } from 'node:http';
 import type { Agent as HttpsAgent } from 'node:https';
 import type { Readable } from 'node:stream';
@@ -15,10 +18,6 @@ import type { AzureStoreConfig } from '../../config/types.ts';
 import { agentOptions, checkProxy, readCaFile, type Route, routeOf, TunnelAgent } from '../http-agent.ts';
 import { type RawResponse, type Responder, watchResponder } from '../responder.ts';
 import { type AzureAccess, type AzureCredentials, resolveAccess } from './credentials.ts';
-
-// § Creates the SDK client, and recreates it when a secret or the CA file changes.
-//
-// The SDK's own retries are disabled, because container.ts counts attempts and sets a deadline for each.
 
 /** Secret files are re-read after this time, because they may have been rotated. */
 const SECRET_CACHE_TTL_MS = 30_000;
@@ -110,7 +109,7 @@ async function createClient(
   return new ContainerClient(url, pipeline(credentialFor(credentials, agent as HttpsAgent)));
 }
 
-// § Selects the API version of requests. The SDK always sends its newest version, which Azure Stack Hub,
+// Selects the API version of requests. The SDK always sends its newest version, which Azure Stack Hub,
 // national clouds and regions that have not been updated yet reject.
 // https://learn.microsoft.com/rest/api/storageservices/previous-azure-storage-service-versions
 
@@ -140,7 +139,7 @@ export function pipelineFor(credential: Parameters<typeof newPipeline>[0], versi
   return pipeline;
 }
 
-// § Shows each response to the {@link Responder}, whatever the SDK has made of it.
+// Shows each response to the {@link Responder}, whatever the SDK has made of it.
 
 export function checkResponses(pipeline: Pipeline, responder: Responder): Pipeline {
   pipeline.factories.push({

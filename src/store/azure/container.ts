@@ -34,8 +34,6 @@ export function openContainer(config: AzureStoreConfig, tools: { readonly logger
   return { ...calls, prefix, accessTier: config.accessTier, nameOf: (key) => prefix + validKey(key), close: () => clients.close() };
 }
 
-// § Calls a container through the Azure SDK.
-
 /** @param abortSignal aborts at the deadline of the attempt */
 export type Attempt<T> = (container: ContainerClient, abortSignal: AbortSignal) => Promise<T>;
 

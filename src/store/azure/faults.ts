@@ -16,8 +16,6 @@ import {
 } from '../faults.ts';
 import type { AzureCredentials } from './credentials.ts';
 
-// § Classifies the errors of the Azure SDK.
-
 /**
  * Error codes that are more specific than the HTTP status.
  * https://learn.microsoft.com/rest/api/storageservices/blob-service-error-codes

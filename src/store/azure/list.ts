@@ -9,7 +9,7 @@ import { alreadyExists } from '../object-errors.ts';
 import type { CallOptions, ListOptions, ObjectInfo } from '../types.ts';
 import type { Container } from './container.ts';
 
-// § Accounts with a hierarchical namespace list directories first, as separate blobs. Other accounts sort by UTF-16. A
+// Accounts with a hierarchical namespace list directories first, as separate blobs. Other accounts sort by UTF-16. A
 // listing is therefore sorted here once it is complete. Azure cannot start after a key either. So a caller that skips
 // objects gets one directory at a time, and a directory that exceeds a page is split again.
 
@@ -123,8 +123,6 @@ async function fetchPage(container: Container, request: PageRequest, continuatio
   }
   return { entries, next };
 }
-
-// § Fetches the properties of a blob.
 
 /** Azure keeps no checksum for a blob uploaded in blocks. This metadata entry is stored atomically when the blob becomes visible. */
 const CRC32 = 'crc32';

@@ -18,8 +18,6 @@ import { headBlob, isListed, listBlobs, probe } from './list.ts';
 import { checkBlockSize, putBlob, uploadFile } from './upload.ts';
 import { openVersions } from './versions.ts';
 
-// § A store in an Azure Blob Storage container.
-
 /**
  * Opens the store without connecting to it.
  * @throws WardenError `config-invalid`
@@ -59,8 +57,6 @@ export function openAzureStore(
     close: async () => container.close(),
   };
 }
-
-// § Sends the GET requests of store/read to a container.
 
 export function sourceOf(container: Container): ObjectSource {
   return {
@@ -124,7 +120,7 @@ function keptReasonOf({ fault, code, message }: Diagnosis): string | undefined {
     : undefined;
 }
 
-// § Checks once whether the account keeps deleted blobs as old versions, which still cost money.
+// Checks once whether the account keeps deleted blobs as old versions, which still cost money.
 
 interface OldVersions {
   readonly notes: readonly BackupWarning[];

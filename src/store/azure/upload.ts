@@ -83,7 +83,7 @@ function md5Of(body: Buffer): Buffer {
   return createHash('md5').update(body).digest();
 }
 
-// § Uploads a blob in blocks. Nothing is visible until the block list is committed. Azure removes uncommitted blocks
+// Uploads a blob in blocks. Nothing is visible until the block list is committed. Azure removes uncommitted blocks
 // after a week, and has no request to remove them earlier.
 
 /** The commit gets a longer timeout, because it may cover thousands of blocks. */

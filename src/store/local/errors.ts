@@ -8,8 +8,6 @@ import { errnoMessageOf, errnoOf, isErrno, isSystemError } from '../../util/errn
 import { canUseSudo, SUDO_HINT } from '../../util/permission.ts';
 import { command } from '../../util/quote.ts';
 
-// § Translates operating system errors into errors that users understand.
-
 const MEANINGS: Readonly<Record<string, { code: ErrorCode; text: string; hint?: string }>> = {
   ENOENT: { code: 'store-unavailable', text: 'does not exist', hint: 'check whether the directory was removed or its disk was unmounted' },
   ENOTDIR: { code: 'store-unavailable', text: 'is not a directory, or one of its parents is a file' },
@@ -68,7 +66,7 @@ export function diskFull(path: string, free: number | undefined, needed: number 
   });
 }
 
-// § Says what to do when a directory store denies access. That depends on who runs the command, and on who owns the store.
+// Says what to do when a directory store denies access. That depends on who runs the command, and on who owns the store.
 
 export interface Denial {
   /** The file or directory that was denied. */

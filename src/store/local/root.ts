@@ -15,8 +15,6 @@ import { succeeds } from '../../util/waiting.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { refuseLink } from './directories.ts';
 
-// § Resolves, validates and creates the root directory of a local store.
-
 /** A store must not be inside any of these directories, except in /dev/shm. */
 const SYSTEM_DIRECTORIES = ['/bin', '/boot', '/dev', '/etc', '/lib', '/lib32', '/lib64', '/proc', '/sbin', '/sys', '/usr'];
 /** A store must not be one of these directories, but it may be inside one. */
@@ -183,7 +181,7 @@ async function syncAncestors(root: string): Promise<void> {
   }
 }
 
-// § Lets a child process make the first call to a share. If the share hangs, this process then has no blocked thread.
+// Lets a child process make the first call to a share. If the share hangs, this process then has no blocked thread.
 // Not even SIGKILL ends a thread that waits for a lookup which another process has begun, such as the daemon's probe.
 
 const children = new Set<ChildProcess>();

@@ -1,4 +1,7 @@
-/** Records in the state directory which backups a local store held, and on which file system. */
+/**
+ * Records in the state directory which backups a local store held, and on which file system. Otherwise the empty mount point of
+ * an unmounted disk would look like a new store.
+ */
 import { createHash } from 'node:crypto';
 import type { BigIntStats } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -13,9 +16,6 @@ import { runBinary } from '../../util/run-binary.ts';
 import { isRecord } from '../../util/values.ts';
 import { compareKeys, TEMPORARY_DIRECTORY } from '../keys.ts';
 import type { DirectoryIdentity } from '../types.ts';
-
-// § Records in the state directory which backups a local store held. Otherwise the empty mount point of an unmounted disk
-// would look like a new store.
 
 const SCHEMA = 1;
 /** The newest keys of each directory are enough to recognize the directory and to name missing backups. */
@@ -151,7 +151,7 @@ function asDirectory(value: unknown): KnownDirectory | undefined {
   return { mount, manifests };
 }
 
-// § Recognizes the file system of a directory after the directory was emptied or recreated. Mount paths and device numbers
+// Recognizes the file system of a directory after the directory was emptied or recreated. Mount paths and device numbers
 // are no proof: another disk can get both, and a container sees the same path whatever the host has mounted.
 
 interface DiskIdentity {

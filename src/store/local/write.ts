@@ -19,8 +19,6 @@ import type { StoredObject, UploadOptions } from '../types.ts';
 import { createParentDirectories, resolveObjectPath } from './directories.ts';
 import { makePrivate } from './network-share.ts';
 
-// § Writes objects under a temporary name, and publishes them when all bytes are on the disk.
-
 const BLOCK = 1 << 20;
 /** Syncing incrementally keeps each sync short. An etcd on the same disk would have to wait for a long sync. */
 const SYNC_STEP = 64 << 20;
@@ -158,7 +156,7 @@ async function withTemporary<T>(path: string, write: (handle: FileHandle) => Pro
   }
 }
 
-// § Gives a durable file its final name, unless that name exists. link(2) fails with EEXIST, whereas rename(2) would
+// Gives a durable file its final name, unless that name exists. link(2) fails with EEXIST, whereas rename(2) would
 // replace the existing file.
 //
 // Some network and FUSE file systems have no hard links. There, the name is only checked before a rename. Keys contain

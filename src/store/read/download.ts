@@ -11,8 +11,6 @@ import { deletedMeanwhile, missing, replaced, tooLong, tooShort } from '../objec
 import { release } from '../release-buffer.ts';
 import type { GetOptions, Range } from '../types.ts';
 
-// § Reads an object or a range over one connection, and resumes when it breaks.
-
 /** The failure count is reset after this many bytes, so that a long read succeeds on an unreliable link. */
 const RESET_FAILURES_AFTER_BYTES = 1 << 20;
 
@@ -149,8 +147,6 @@ function opaqueTagOf(etag: string): string {
   return etag.replaceAll(/^W\/|"/g, '');
 }
 
-// § Reads a response body, and gives up when it stalls.
-
 type Link = Pick<Calls, 'reads' | 'requestTimeoutMs' | 'tuning'>;
 
 /**
@@ -202,7 +198,7 @@ function watchProgress(link: Link, gathered: Gathered, signal: AbortSignal, onSt
   };
 }
 
-// § Collects a response body into blocks of 1 MiB. Over TLS it arrives in chunks of 4 to 16 KiB, and each chunk costs
+// Collects a response body into blocks of 1 MiB. Over TLS it arrives in chunks of 4 to 16 KiB, and each chunk costs
 // time in every later stage: 2 CPU seconds for 400 MiB in 4 KiB chunks.
 
 const BLOCK = 1 << 20;
@@ -277,8 +273,6 @@ export function gather(body: Readable, expected: number): Gathered {
     },
   };
 }
-
-// § What S3, Google and Azure provide to the code that reads from all of them.
 
 export interface GetRequest {
   readonly key: string;

@@ -1,10 +1,10 @@
-/** Reads from stores ahead of the reader, in order and in bounded memory. */
+/**
+ * The ordered, bounded read-ahead for everything that is read from stores: ranges, segments and backups.
+ */
 import { raceTimeout } from '../../util/timeouts.ts';
 import { orAbort, succeeds } from '../../util/waiting.ts';
 import type { ObjectInfo, Store, StoreReadOptions } from '../types.ts';
 import { readBudget, type ReadBudget } from './budget.ts';
-
-// § The ordered, bounded read-ahead for everything that is read from stores: ranges, segments and backups.
 
 const INITIAL_WINDOW = 8;
 /** Every caller waits for the first result. Only a far store takes this long. */
@@ -81,7 +81,7 @@ function track<Result>(result: Promise<Result>, bytes: number): StartedRead<Resu
   return read;
 }
 
-// § Starts a download before its reader is ready, so that the connections are open and the read-ahead is full by then.
+// Starts a download before its reader is ready, so that the connections are open and the read-ahead is full by then.
 
 /** The first block comes from the plain GET. Asking for the second starts the concurrent ranges. */
 const EARLY_BLOCKS = 2;

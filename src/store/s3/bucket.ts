@@ -131,8 +131,6 @@ function customerKeyOf(config: BucketConfig): CustomerKey {
   return { SSECustomerAlgorithm: 'AES256', SSECustomerKey: key.toString('base64') };
 }
 
-// § Calls a bucket through the AWS SDK.
-
 export type Send = <Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
   command: $Command<Input, Output, S3ClientResolvedConfig, ServiceInputTypes, ServiceOutputTypes>,
 ) => Promise<Output>;

@@ -9,8 +9,6 @@ import { CredentialsFailure } from '../credentials-failure.ts';
 import { diagnoseProxy, type Diagnosis, diagnosisOf, type ErrorResponse, type Fault, generalFault, isFullResponse } from '../faults.ts';
 import { sharedFiles, type SharedSettings } from './shared-settings.ts';
 
-// § Classifies the errors of the AWS SDK.
-
 /** Error codes that are more specific than the HTTP status. See "Error responses" in the S3 API Reference. */
 const BY_CODE: Readonly<Record<string, Fault>> = {
   ExpiredToken: 'login',
@@ -88,8 +86,6 @@ function faultOf(response: ErrorResponse): Fault {
   const fault = generalFault(response);
   return fault === 'permanent' && status !== undefined && /checksum|x-amz-sdk|trailer/i.test(message) ? 'unsupported' : fault;
 }
-
-// § Explains why the SDK's chain of credential providers has failed.
 
 /** A container's network is one hop further from the metadata service than its host. */
 const HOP_LIMIT_NOTE =

@@ -9,8 +9,6 @@ import type { Attempt, Bucket } from './bucket.ts';
 import { headObject } from './head.ts';
 import { descendantsOf, findElements, parseXml, querySetting, type XmlElement } from './query-setting.ts';
 
-// § Finds out when the lifecycle rules of a bucket remove our objects.
-
 export interface Lifecycle {
   readonly rules: readonly Rule[];
   /** Objects below 128 KB move to other storage classes too. Writing the rules resets this, unless the request says otherwise. */
@@ -71,7 +69,7 @@ export function expiryOf(rules: readonly Rule[], samples: readonly SampleObject[
   return { ...(ages.length > 0 && { afterMs: minimum(ages) }), ...(dates.length > 0 && { dateMs: minimum(dates) }) };
 }
 
-// § Evaluates a lifecycle rule in S3's format, and writes the one that removes old versions. Pure.
+// Evaluates a lifecycle rule in S3's format, and writes the one that removes old versions. Pure.
 
 export type Rule = LifecycleRule & RuleExtensions;
 
@@ -110,7 +108,7 @@ export function oldVersionsRule(prefix: string, existing: readonly LifecycleRule
   };
 }
 
-// § Reads the conditions of lifecycle rules that S3 does not have, and that the SDK therefore drops.
+// Reads the conditions of lifecycle rules that S3 does not have, and that the SDK therefore drops.
 
 interface RuleExtensions {
   /** The rule leaves objects without tags alone if their keys start with one of these. */

@@ -1,4 +1,6 @@
-/** Lists the objects of a bucket. */
+/**
+ * Lists objects and checks the order of the pages, because repeated or unsorted pages would show backups twice or hide some.
+ */
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { crc32 } from 'node:zlib';
@@ -7,8 +9,6 @@ import { WardenError } from '../../errors.ts';
 import { compareKeys, validPrefix } from '../keys.ts';
 import type { ListOptions, ObjectInfo } from '../types.ts';
 import type { Bucket } from './bucket.ts';
-
-// § Lists objects and checks the order of the pages, because repeated or unsorted pages would show backups twice or hide some.
 
 /** AWS returns some empty pages where many versions were deleted, but a broken server returns them forever. */
 const MAX_EMPTY_PAGES = 1_000;
@@ -65,7 +65,7 @@ function sorted(entries: readonly ListedEntry[], bucket: Bucket, fullPrefix: str
   return [...objects].map(([full, info]) => ({ full, info })).sort((a, b) => compareKeys(a.full, b.full));
 }
 
-// § Parses the entries of a listing before the SDK sees the response, because the SDK's generic XML parser takes ten times
+// Parses the entries of a listing before the SDK sees the response, because the SDK's generic XML parser takes ten times
 // as long. The SDK still parses the rest of the page, and every page with an entry that is not plain.
 
 interface ListedEntry {

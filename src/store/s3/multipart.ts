@@ -24,8 +24,6 @@ import { compositeOf, findObject, refuseExisting, type SentObject } from './head
 import { type BodyChecksum, checksumOf, confirmOrRemove, isReceiptFor, putObject } from './put.ts';
 import { rejectsOverwrites } from './service-features.ts';
 
-// § Uploads an object with S3's multipart requests.
-
 export async function uploadFile(bucket: Bucket, key: string, source: GrowingFile, options: UploadOptions): Promise<StoredObject> {
   const { signal, alwaysReadable = false } = options;
   return uploadInParts(source, options, {
@@ -122,7 +120,7 @@ async function sendPart(bucket: Bucket, { key, id }: Upload, number: number, byt
   return { part, hasReceipt };
 }
 
-// § Completes a multipart upload, which makes the object visible. S3 may complete the upload even though the response is
+// Completes a multipart upload, which makes the object visible. S3 may complete the upload even though the response is
 // lost, or return 200 with an error in the body.
 
 interface Upload {
@@ -155,7 +153,7 @@ async function completeUpload(bucket: Bucket, { key, id, parts }: Upload, sent: 
   await createObject({ location: bucket.location, key, find: (options) => findObject(bucket, sent, options), call }, signal);
 }
 
-// § Aborts unfinished multipart uploads. They are invisible, but the bucket owner pays for them.
+// Aborts unfinished multipart uploads. They are invisible, but the bucket owner pays for them.
 
 /**
  * Aborts all uploads of `key`, which are ours because keys are unique. If the response to a create request was lost,

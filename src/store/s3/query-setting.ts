@@ -6,8 +6,6 @@ import { ProxyResponse } from '../responder.ts';
 import type { Attempt, Bucket } from './bucket.ts';
 import { diagnose } from './faults.ts';
 
-// § Queries a setting that a service may lack, or hide from this user.
-
 /** `absent` means that the service itself does not support the request, or has no such configuration. */
 type QueryResult<T> = T | 'denied' | 'absent';
 
@@ -81,7 +79,7 @@ export function hasInvalidBody(error: unknown): boolean {
   return fault === 'transient' && status >= 200 && status < 300 && !isNetworkFault(code);
 }
 
-// § Parses the XML documents of a bucket that the SDK cannot read, or reads only in part.
+// Parses the XML documents of a bucket that the SDK cannot read, or reads only in part.
 
 export interface XmlElement {
   readonly name: string;

@@ -19,8 +19,6 @@ import { checkPartSize, sweepUploads, uploadFile } from './multipart.ts';
 import { putObject } from './put.ts';
 import { openVersions } from './versions.ts';
 
-// § A store in a bucket of S3, an S3-compatible service, or Google Cloud Storage.
-
 /**
  * Opens the store without connecting to it.
  * @throws WardenError `config-invalid`
@@ -58,8 +56,6 @@ export function openS3Store(config: BucketConfig, tools: { readonly logger: Logg
   };
 }
 
-// § Sends the GET requests of store/read to a bucket.
-
 export function sourceOf(bucket: Bucket): ObjectSource {
   return {
     ...bucket,
@@ -78,7 +74,7 @@ export function sourceOf(bucket: Bucket): ObjectSource {
   };
 }
 
-// § Provides the locks, the versions and the expiry of objects in an S3 store. At Google, the last two have other formats.
+// Provides the locks, the versions and the expiry of objects in an S3 store. At Google, the last two have other formats.
 
 function openS3Protection(bucket: Bucket): BucketProtection {
   const amazon = { versions: openVersions(bucket), readExpiry: openLifecycle(bucket) };

@@ -4,8 +4,6 @@ import { type Duplex, Readable } from 'node:stream';
 import type { S3Client } from '@aws-sdk/client-s3';
 import type { RawResponse, Responder } from '../responder.ts';
 
-// § Shows each response to the {@link Responder} before the SDK parses it.
-
 /** The start of a body shows who has sent it. */
 const PEEK_BYTES = 16 << 10;
 
@@ -62,7 +60,7 @@ async function peek(response: HttpResponse): Promise<string> {
   return Buffer.concat(read).toString('utf8', 0, PEEK_BYTES);
 }
 
-// § An agent for connections without TLS that reuses one buffer for all reads, instead of allocating 64 KiB for each.
+// An agent for connections without TLS that reuses one buffer for all reads, instead of allocating 64 KiB for each.
 // This halves the cost of a 400 MiB stream, from 1.3 to 0.65 CPU seconds. With TLS, the bytes come from an OpenSSL
 // buffer.
 

@@ -5,8 +5,6 @@ import { join } from 'node:path';
 import { orUndefined } from '../values.ts';
 import { networkEnvironment } from './proxy.ts';
 
-// § The CA certificates that outgoing TLS connections trust.
-
 /** The CA bundles of Debian, Fedora, SUSE and Alpine. Node's own loader reads thousands of small files instead, which takes a second. */
 const CA_BUNDLES = [
   '/etc/ssl/certs/ca-certificates.crt',
@@ -84,7 +82,7 @@ export function readPemCertificates(path: string): readonly string[] {
   return text?.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
 }
 
-// § Finds what is wrong with a client certificate, as far as the certificate itself shows it.
+// Finds what is wrong with a client certificate, as far as the certificate itself shows it.
 
 /** The object identifiers of the extended key usages `clientAuth` and `anyExtendedKeyUsage` (RFC 5280). Go accepts both. */
 const CLIENT_USAGES = new Set(['1.3.6.1.5.5.7.3.2', '2.5.29.37.0']);

@@ -1,12 +1,12 @@
-/** The proxy and CA settings of outgoing connections, from the environment. */
+/**
+ * The proxy and CA settings of outgoing connections, from the environment. etcd clients connect directly.
+ *
+ * NO_PROXY is not standardized. Here a name matches itself and all its subdomains, with or without a leading dot, as in curl.
+ * Ports and CIDR ranges work as in Go (`golang.org/x/net/http/httpproxy`). Node matches a name without a leading dot only
+ * exactly, and does not support CIDR ranges.
+ */
 import { BlockList, isIP } from 'node:net';
 import { withoutBrackets } from './host.ts';
-
-// § Proxy settings from the environment, for object stores and notifications. etcd clients connect directly.
-//
-// NO_PROXY is not standardized. Here a name matches itself and all its subdomains, with or without a leading dot, as in
-// curl. Ports and CIDR ranges work as in Go (`golang.org/x/net/http/httpproxy`). Node matches a name without a leading
-// dot only exactly, and does not support CIDR ranges.
 
 /** Completes a sentence whose subject is a proxy. */
 export const PROXY_NEEDS_NEWER_NODE = `requires Node 24.5 or 22.21, but this is ${process.versions.node}`;

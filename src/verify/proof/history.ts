@@ -1,4 +1,7 @@
-/** Derives the proof history from the stored backups, and plans the next proof from it. */
+/**
+ * Derives the proof history from the stored backups: which members were queried, how long they took, which members disagree,
+ * and which backups have no proof yet.
+ */
 import { backupsFor } from '../../catalog/choice.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
 import { currentDisagreement } from '../../catalog/majority.ts';
@@ -14,9 +17,6 @@ import type { Manifest } from '../../format/types.ts';
 import { requireKnownSchema, type Versioned } from '../../mvcc/schema.ts';
 import { maximum } from '../../util/values.ts';
 import { type PastProof, planProof, type ProofPlan } from './policy.ts';
-
-// § Derives the proof history from the stored backups: which members were queried, how long they took, which members
-// disagree, and which backups have no proof yet.
 
 export interface ProofHistory {
   /** Oldest first. */
@@ -95,7 +95,7 @@ export function unprovableSchema(found: Versioned): { readonly code: string; rea
   }
 }
 
-// § Plans a proof from the current state of the members and from earlier proofs.
+// Plans a proof from the current state of the members and from earlier proofs.
 
 export interface PlanContext {
   readonly cluster: ClusterConfig;

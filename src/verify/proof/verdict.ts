@@ -1,4 +1,8 @@
-/** Computes HashKV of a snapshot, requests it from members, and compares the two. */
+/**
+ * Computes HashKV of a snapshot, requests it from members, and compares the two. A single mismatch raises no alarm: the local
+ * hash is recomputed with a different seed, and then other members are queried. Members count as disagreeing only if a second
+ * comparison confirms it. The data of a majority of the voters is taken as correct.
+ */
 import { openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { differenceNote } from '../../catalog/majority.ts';
@@ -19,10 +23,6 @@ import type { Scratch } from '../../mvcc/scratch.ts';
 import { maximum } from '../../util/values.ts';
 import { plural } from '../../util/words.ts';
 import type { ProofPlan, Prover } from './policy.ts';
-
-// § Compares a snapshot with the hashes that members report. A single mismatch raises no alarm: the local hash is
-// recomputed with a different seed, and then other members are queried. Members count as disagreeing only if a second
-// comparison confirms it. The data of a majority of the voters is taken as correct.
 
 /** HashKV of the file at its own revision, for a member with this compact revision. */
 export interface LocalHash {
@@ -241,7 +241,7 @@ function unprovedReasonOf(failures: readonly HashFailure[]): NonNullable<Verdict
   return { code: failure.code, reason: failure.message };
 }
 
-// § Computes HashKV of the snapshot itself, for comparison with the hashes that members report.
+// Computes HashKV of the snapshot itself, for comparison with the hashes that members report.
 
 const SECOND_SEED = 0x5eed2;
 
@@ -281,7 +281,7 @@ function memoized(compute: LocalHash['hash']): LocalHash['hash'] {
   };
 }
 
-// § Requests HashKV from members, one at a time. HashKV blocks writes on the member, so two concurrent requests could
+// Requests HashKV from members, one at a time. HashKV blocks writes on the member, so two concurrent requests could
 // cost the cluster its quorum.
 
 interface HashResponse {

@@ -1,9 +1,9 @@
-/** Translates between S3 and the XML API of Google Cloud Storage. */
+/**
+ * Translates between S3 and the XML API of Google Cloud Storage. With a token, Google ignores or rejects `x-amz-*` headers. See
+ * "HTTP headers and query string parameters for XML API" in Google's documentation.
+ */
 import { createHash } from 'node:crypto';
 import type { S3Client } from '@aws-sdk/client-s3';
-
-// § Translates between S3 and the XML API of Google Cloud Storage. With a token, Google ignores or rejects `x-amz-*`
-// headers. See "HTTP headers and query string parameters for XML API" in Google's documentation.
 
 type Headers = Record<string, string>;
 
@@ -81,8 +81,6 @@ function toHmacRequest({ headers, query }: HttpRequest): Pick<HttpRequest, 'head
 function withGeneration({ versionId, ...query }: HttpRequest['query']): HttpRequest['query'] {
   return versionId === undefined ? query : { ...query, generation: versionId };
 }
-
-// § Adapts an S3 client that reaches Google with an HMAC key.
 
 export function adaptToGoogle(client: S3Client): void {
   // The signature must cover the changes, and is made after this step.

@@ -1,4 +1,4 @@
-/** Reads the settings of a bucket at Google, and evaluates its lifecycle rules. */
+/** Reads the settings of a bucket at Google, and evaluates its lifecycle rules. All of them need the same permission. */
 import { GetBucketPolicyCommand, GetBucketVersioningCommand } from '@aws-sdk/client-s3';
 import { WardenError } from '../../../errors.ts';
 import { DAY_MS } from '../../../util/units.ts';
@@ -6,8 +6,6 @@ import { minimum, orUndefined } from '../../../util/values.ts';
 import type { Expiry, SampleObject } from '../../types.ts';
 import type { Bucket } from '../bucket.ts';
 import { descendantsOf, findElements, parseXml, querySetting, type XmlElement } from '../query-setting.ts';
-
-// § Reads the settings of a bucket at Google. All of them need the same permission.
 
 export interface GoogleSettings {
   /** What happens to a deleted object. Soft delete does not count, because it expires automatically. */
@@ -90,7 +88,7 @@ async function fetchDocument(
   return { text: typeof response === 'object' ? (response.Policy ?? '') : '' };
 }
 
-// § Evaluates Google's lifecycle rules, which have nothing in common with S3's format. All conditions of a rule must match.
+// Evaluates Google's lifecycle rules, which have nothing in common with S3's format. All conditions of a rule must match.
 
 /** The values of each condition of a rule that deletes, by the name of its element. One of the values must match. */
 type DeleteRule = ReadonlyMap<string, readonly string[]>;

@@ -1,4 +1,7 @@
-/** Gets and renews access tokens, and explains why there is none. */
+/**
+ * Gets and renews access tokens, and explains why there is none. This file loads google-auth-library, so import it only for a
+ * `gs://` store.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Agent as HttpAgent } from 'node:http';
 import { type AuthClient, Compute, gaxios, gcpMetadata, GoogleAuth } from 'google-auth-library';
@@ -13,8 +16,6 @@ import { diagnoseProxy, type Diagnosis, diagnosisOf, type ErrorResponse, general
 import { agentOptions, readCaFile, routeOf, TunnelAgent, withSystemCas } from '../../http-agent.ts';
 import { ProxyResponse } from '../../responder.ts';
 import { findCredentials, isPersonal, readCredentials } from './credentials.ts';
-
-// § Gets and renews access tokens. This file loads google-auth-library, so import it only for a `gs://` store.
 
 /** Impersonation needs this scope, and Google's own clients request it. IAM decides what the token may do. */
 const SCOPES = ['https://www.googleapis.com/auth/cloud-platform'];
@@ -121,7 +122,7 @@ function metadataDetection(): string | undefined {
   return process.env['METADATA_SERVER_DETECTION']?.trim().toLowerCase();
 }
 
-// § Gives all requests of google-auth-library the proxy, the CAs and the timeout of a store. The library's own options
+// Gives all requests of google-auth-library the proxy, the CAs and the timeout of a store. The library's own options
 // do not reach the clients that it creates for federation, impersonation and the metadata server. These would also send
 // requests for the metadata server to HTTPS_PROXY, and wait without a deadline.
 
@@ -186,7 +187,7 @@ prototype.request = async function (this: gaxios.Gaxios, options = {}) {
   }
 };
 
-// § Explains why there is no access token. The library's error is never kept as a cause, because it contains the request.
+// Explains why there is no access token. The library's error is never kept as a cause, because it contains the request.
 
 type TokenSource =
   | { readonly kind: 'file'; readonly origin: string; readonly credentials: GoogleCredentials }
