@@ -24,6 +24,11 @@ export function sourceCommand({ fromPod }: PlanInput, ...args: readonly string[]
   return `${(fromPod?.keys.length ?? 0) > 0 ? `CREDENTIALS_DIRECTORY=${KEYS_DIR} ` : ''}${command('etcd-warden', ...args)}`;
 }
 
+/** @param to `-`, or a staged file. A repeated step finds that file, and replaces it only with a complete one. */
+export function exportCommand(input: PlanInput, to: string): string {
+  return sourceCommand(input, 'export', input.source.name, to, ...(to === '-' ? [] : ['--force']), ...input.sourceFlags);
+}
+
 /** Like {@link sourceCommand}, for arguments from {@link sourceOn}. Another host uses its own configuration if that is the same. */
 export function sourceCommandOn(input: PlanInput, here: boolean, args: readonly string[]): string {
   const config = here ? undefined : input.peers?.config;
@@ -112,7 +117,7 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
   if (reason !== undefined) return { possible: false, reason };
   const { source, cluster, minor, time, stagingDir } = input;
   const file = exportedFile(input);
-  const exported = sourceCommand(input, 'export', source.name, target.here === true ? file : '-', ...input.sourceFlags);
+  const exported = exportCommand(input, target.here === true ? file : '-');
   const tool = minor === '3.4' ? 'etcdctl' : 'etcdutl';
   const restore = command(
     tool,

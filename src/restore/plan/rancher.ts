@@ -14,7 +14,7 @@ import { noteWith } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { quote } from '../../util/quote.ts';
 import { and, pipe, withInput } from '../../util/script.ts';
-import { beforeRestoreSuffix, exportedFile, needsCopyToHosts, sourceCommand } from './commands.ts';
+import { beforeRestoreSuffix, exportCommand, exportedFile, needsCopyToHosts } from './commands.ts';
 import { command, RESTART_CLIENTS, restartCaches, restartControllers, ssh, step } from './step.ts';
 import { exportToStagingDir, receiveOn, removalOf } from './staging.ts';
 import type { PlanInput, PlanStep } from './types.ts';
@@ -23,20 +23,19 @@ const FIRST_SERVER = 'the first server';
 const OTHER_SERVERS = 'each of the other servers that run etcd';
 
 export function rancherSteps(input: PlanInput, rancher: Rancher): PlanStep[] {
-  const { source, sourceFlags, time, stagingDir } = input;
+  const { time, stagingDir } = input;
   const { name: platform, unit, kubectl, port, config, server } = rancher;
   const { stop, start, revive } = PLATFORM_TABLE[platform];
   const splitRoles = input.rancherNode?.splitRoles === true;
   const db = `${server}/db`;
   const file = exportedFile(input);
-  const exported = (to: string): string => sourceCommand(input, 'export', source.name, to, ...sourceFlags);
   return [
     step({
       name: 'export',
       title: 'export the backup to a snapshot file',
       why: `${platform} restores from a plain snapshot file. The export also verifies the backup`,
       where: FIRST_SERVER,
-      commands: [exportToStagingDir(stagingDir, and(`type ${platform}`, exported(file)))],
+      commands: [exportToStagingDir(stagingDir, and(`type ${platform}`, exportCommand(input, file)))],
       notes: [
         `if ${platform} is not found, add its directory to PATH on every server: /usr/local/bin or ${platform === 'rke2' ? '/opt/rke2/bin' : '/opt/bin'}`,
         `do not use this plan if Rancher provisioned the cluster, that is, if the servers have ${config}.d/50-rancher.yaml. Create the plan on one of them instead`,
@@ -45,7 +44,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher): PlanStep[] {
           ? [
               noteWith(
                 'if the first server is a different host, run this command on this host instead:',
-                pipe(exported('-'), receiveOn(firstHost(input), file)),
+                pipe(exportCommand(input, '-'), receiveOn(firstHost(input), file)),
               ),
             ]
           : []),
@@ -181,7 +180,7 @@ export function managedSteps(input: PlanInput, { server }: Rancher): PlanStep[] 
       title: 'export the backup to a snapshot file',
       why: 'Rancher restores from a plain snapshot file. The export also verifies the backup',
       where: 'this host',
-      commands: [exportToStagingDir(input.stagingDir, sourceCommand(input, 'export', input.source.name, file, ...input.sourceFlags))],
+      commands: [exportToStagingDir(input.stagingDir, exportCommand(input, file))],
       notes: ['the file is not encrypted and contains every secret in the cluster'],
     }),
     step({

@@ -3,9 +3,12 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } fr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { FULL_CONTENT, PLANNED_ID, plannedInput, STAGING_DIR } from '../../../test/support/restore/restore-plans.ts';
 import { type Command, lineOf, screenLinesOf } from '../../step.ts';
 import { newStagingDir } from '../build/paths.ts';
+import { planRestore } from './plan.ts';
 import { inStagingDir, inStagingDirOn, receiveOn } from './staging.ts';
+import type { PlanInput } from './types.ts';
 
 let parent = '';
 let directory = '';
@@ -23,6 +26,15 @@ test('each plan gets a staging directory of its own', () => {
 
 test('ssh does not read a host as an option', () => {
   expect(lineOf(inStagingDirOn('-oProxyCommand=x', '/d', 'true'))).toMatch(/^ssh -- -oProxyCommand=x /u);
+});
+
+test.each<[string, Partial<PlanInput>]>([
+  ['etcdutl', { content: { ...FULL_CONTENT, bump: 'none' } }],
+  ['k3s', { platform: 'k3s' }],
+  ['Rancher', { platform: 'rke2', rancherNode: { managedBy: '/marker', splitRoles: false } }],
+])('the export for %s replaces the file that it has staged before', (_, changes) => {
+  const exports = JSON.stringify(planRestore(plannedInput(changes))).match(/etcd-warden export \S+ \/\S+ \S+/gu);
+  expect(new Set(exports)).toEqual(new Set([`etcd-warden export ${PLANNED_ID} ${STAGING_DIR}/${PLANNED_ID}.db --force`]));
 });
 
 describe.each(['JSON', 'the screen'])('a step from %s', (form) => {
