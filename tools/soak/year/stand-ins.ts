@@ -4,7 +4,7 @@ import os from 'node:os';
 
 const STAND_INS = new Map([
   [import.meta.resolve('../../../src/daemon/jobs/executor.ts'), import.meta.resolve('./jobs.ts')],
-  [import.meta.resolve('../../../src/drill/scratch-etcd.ts'), import.meta.resolve('./drill-certificate.ts')],
+  [import.meta.resolve('../../../src/drill/certificate.ts'), import.meta.resolve('./drill-certificate.ts')],
 ]);
 
 /** Call this before `run --once` or a drill is loaded. */

@@ -3,7 +3,7 @@ import { connect, createServer } from 'node:tls';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
-import { createDrillCertificate } from './scratch-etcd.ts';
+import { createDrillCertificate } from './certificate.ts';
 
 const NOW = new Date('2026-11-22T12:00:00.000Z');
 
