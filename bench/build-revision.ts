@@ -18,7 +18,7 @@ async function loadCompiled<Module>(path: string): Promise<Module> {
 const [from, revision, stateDir] = process.argv.slice(2) as [string, string, string];
 const { loadConfig } = await loadCompiled<Load>('config/load/load.js');
 const { withStores } = await loadCompiled<Stores>('store/stores.js');
-const { readCatalog } = await loadCompiled<Read>('catalog/read.js');
+const { readCatalog } = await loadCompiled<Read>('catalog/load.js');
 const { chooseRecoveryPoint } = await loadCompiled<Choose>('restore/changes/recovery-point-choice.js');
 const { recordingOf } = await loadCompiled<Gap>('restore/changes/gap.js');
 const { buildRecoveryPoint } = await loadCompiled<Database>('restore/changes/database.js');

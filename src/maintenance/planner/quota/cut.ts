@@ -53,8 +53,8 @@
  * |--------------------|------------------------|--------------------------------------|---------------------------------------------|
  * | GrowthTracker      | growth.ts              | bytes in use, between probes         | when a daemon cuts, and how deep            |
  * | growthSinceLastRun | growth.ts              | bytes in use, between runs           | the same for a timer; `runs-too-rarely`     |
- * | recentGrowthOf     | ../../recent-growth.ts | bytes in use, in samples of 20 min   | `live-data-grows`, without `state.growth`   |
- * | FileGrowthTracker  | ../file-growth.ts      | the file, while it has free pages    | an urgent defragmentation of 1 or 2 voters  |
+ * | recentGrowthOf     | ../../resources.ts     | bytes in use, in samples of 20 min   | `live-data-grows`, without `state.growth`   |
+ * | FileGrowthTracker  | ../forecast.ts         | the file, while it has free pages    | an urgent defragmentation of 1 or 2 voters  |
  * | forecast           | ../forecast.ts         | both, in samples of a day by default | the quota forecast: reports and alerts only |
  *
  * pressure.ts computes the limit and the target, from the settled sizes (see below). depth.ts chooses the revision of a
