@@ -86,7 +86,7 @@ async function followStatus({ hosts, terminals }: World): Promise<void> {
       async decide(step) {
         const accept = step.commands.find((line) => line.startsWith('etcd-warden accept-cluster'));
         if (accept === undefined) return stage.decide(step);
-        requireSuccess(await terminals.type(first, `${accept} --yes`));
+        requireSuccess(await terminals.type(first, accept));
         return { kind: 'done', duty: undefined };
       },
     },
