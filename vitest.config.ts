@@ -18,7 +18,7 @@ const ISOLATED_TESTS = [
 ];
 /** These unit tests are simulations, or take as long as one. `npm run test:slow` runs them. */
 const LONG_TESTS = [
-  'backup/take/snapshot/history-check',
+  'backup/take/history.history-check',
   'changes/segments/signature',
   'cli/run',
   'daemon/unchecked-alerts',
