@@ -7,8 +7,6 @@ import { quote } from '../util/quote.ts';
 import { SHORT_FLAGS } from './flags.ts';
 import { RENAMED_FLAGS } from './foreign-syntax.ts';
 
-// Accepts etcdctl-style command lines: `--flag=true`, and flags before the command.
-
 export interface AdaptedArgs {
   readonly args: readonly string[];
   /** Flags that were explicitly set to their default. They override environment variables, but commander ignores them. */

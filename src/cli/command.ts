@@ -95,7 +95,6 @@ interface InvocationWith<Options> {
   readonly commands?: readonly CommandEntry[];
   /** The command that runs, for a message that repeats it. */
   readonly definition?: Pick<NamedCommand, 'name' | 'options'>;
-  /** Whether the command runs in a Kubernetes pod. */
   readonly inPod?: boolean;
   /** Prompts for confirmation. Undefined without a terminal. */
   readonly prompt: ((question: string) => Promise<boolean>) | undefined;

@@ -1,15 +1,12 @@
-/** The small files that report on a run: its termination message and its metrics. */
+/** The small files that report on a run: its metrics, and its termination message, which Kubernetes shows in the pod status. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { openSpecialFile, readSpecialKind } from '../disk/special-file.ts';
 import { asError, WardenError } from '../errors.ts';
 import { describeFailure } from './output/failure.ts';
 
-// Writes the file of `--termination-message`. Kubernetes shows its text in the pod status.
-
 /** The kubelet reads at most this many bytes. */
 const MAX_BYTES = 4096;
 
-/** @param failure an error, or a list of messages */
 export async function writeTerminationMessage(path: string, failure: Error | readonly string[]): Promise<void> {
   const text = failure instanceof Error ? describeFailure(failure).text : failure.join('\n');
   // The file is written in place, because the kubelet mounts it. The limit may truncate the last character.

@@ -95,7 +95,6 @@ function didYouMean(value: string, known: readonly string[]): string {
   return near === undefined ? '' : ` (Did you mean ${near}?)`;
 }
 
-/** Returns advice for commands and flags of other tools. */
 function adviceFor({ code, message }: CommanderError, argv: readonly string[], command: Command | undefined): string | undefined {
   if (code === 'commander.unknownCommand') return adviceForCommand(argv);
   if (code === 'commander.unknownOption') {

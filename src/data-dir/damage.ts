@@ -9,7 +9,6 @@ import { readFileHead } from './files.ts';
 import { ENTRY, identityIn, numbersIn, readLogFile, SNAPSHOT, WAL_HEAD_BYTES } from './wal.ts';
 
 export interface Damage {
-  /** The code of its finding. */
   readonly code: 'wal-damaged' | 'database-damaged' | 'snapshot-missing' | 'data-missing';
   readonly message: string;
 }

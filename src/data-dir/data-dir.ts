@@ -35,7 +35,6 @@ export interface DataState extends DataPaths {
   /** The process that uses the data, such as `process 123 (etcd) has .../db open`. */
   readonly usedBy: string | undefined;
   readonly damage: readonly string[];
-  /** The kind of the first damage. */
   readonly damageCode?: Damage['code'] | undefined;
 }
 

@@ -13,7 +13,6 @@ import { readFreeBytes, requireHeadroom } from '../disk/free-space.ts';
 import { isAbandoned, temporaryName } from '../disk/temporary-files.ts';
 import { createPrivateDirectory, type PrivateDirectory } from './private-directory.ts';
 
-/** The subdirectory of the configured directory. */
 const SUBDIRECTORY = 'drill';
 /** Starts the names of drills that are directly in the configured directory. */
 const SHARED_PREFIX = 'etcd-warden-drill-';
@@ -22,7 +21,6 @@ export const PID_FILE = 'etcd.pid';
 /** Space for two WAL files, which etcd preallocates (64 MB each), and for etcd's own writes. */
 const EXTRA_BYTES = 256 * 2 ** 20;
 
-/** How often a drill updates the mtime of its directory. */
 const HEARTBEAT_INTERVAL_MS = 30_000;
 /** A drill without a heartbeat for this long is considered dead. The margin allows for swapping and clock skew. */
 const HEARTBEAT_TIMEOUT_MS = 10 * 60_000;

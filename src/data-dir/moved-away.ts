@@ -13,7 +13,6 @@ export function isMovedAway(name: string): boolean {
   return MOVED_AWAY.test(name);
 }
 
-/** Returns the name that the data had before it was moved. */
 export function formerNameOf(name: string): string {
   return name.replace(MOVED_AWAY, '');
 }

@@ -43,7 +43,6 @@ export async function locateAllSetAside(member: DataPaths): Promise<DataPaths[]>
   return found;
 }
 
-/** Returns the time in the name of data that was moved aside. */
 export function stampIn(path: string): string {
   return /\d{8}T\d+Z(?:-\d+)?$/.exec(path)?.[0] ?? '';
 }

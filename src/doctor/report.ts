@@ -15,7 +15,6 @@ export function verdictOf({ code }: Finding): Verdict {
   return FINDINGS[code].verdict;
 }
 
-/** Whether `doctor --strict` fails because of this check. */
 export function failsStrictly({ verdict, findings, gaps }: CheckReport): boolean {
   const isOnlyAdvisory = findings.length > 0 && gaps.length === 0 && findings.every(({ code }) => FINDINGS[code].advisory === true);
   return verdict !== 'ok' && !isOnlyAdvisory;

@@ -85,7 +85,6 @@ export interface DoctorRun {
   readonly checks: readonly CheckReport[];
   /** The codes that the run could neither report nor rule out. Not part of the JSON output. */
   readonly unchecked?: readonly string[];
-  /** The next steps, in order. */
   readonly steps?: readonly Step[];
   /** Only a manual run that reaches etcd reads the active daemon. Not part of the JSON output. */
   readonly daemon?: (WorkReport & { readonly hasAlarm: boolean }) | undefined;
@@ -105,7 +104,6 @@ export interface DoctorState {
   readonly learned: Partial<Record<CheckName, { readonly backup: string; readonly value: unknown }>>;
 }
 
-/** The context that all checks of one doctor run share. */
 export interface CheckContext {
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;

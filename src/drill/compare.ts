@@ -109,7 +109,6 @@ export class Comparison {
     return true;
   }
 
-  /** Writes and deletes a key. */
   async checkWrite(): Promise<void> {
     const name = `etcd-warden/drill/${randomUUID()}`;
     const key = Buffer.from(name);

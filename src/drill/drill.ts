@@ -51,7 +51,6 @@ export interface DrillRequest {
   readonly id?: string | undefined;
 }
 
-/** The result for one store. */
 export interface DrillResult extends Partial<DrillStats> {
   readonly store: string;
   /** Undefined if the store holds no backup that can be restored. */

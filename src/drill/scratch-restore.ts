@@ -22,7 +22,6 @@ export interface ScratchRestoreRequest {
   readonly etcd: EtcdBinary | undefined;
   /** The etcd release to restore for if there is no etcd binary to start. */
   readonly minor: EtcdMinor;
-  /** The drill creates its scratch directory inside this directory. */
   readonly parent: string;
   readonly sample: number;
   /** Opens the backup for random access, independently of the restore code. */

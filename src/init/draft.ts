@@ -21,7 +21,6 @@ const NAMED_BY_PATH: ReadonlySet<string> = new Set(['drill.etcd', 'restore.etcdu
 /** The names that docs/guides/install.md uses. Other files are named after their flag. */
 const FILE_CREDENTIALS: Readonly<Record<string, string>> = { cacert: 'etcd-ca.crt', cert: 'etcd-client.crt', key: 'etcd-client.key' };
 
-/** The file to which a draft adds its cluster. */
 export interface ExistingFile {
   readonly text: string;
   /** The environment in which the service loads it. */
@@ -66,7 +65,6 @@ export class Draft {
     }
   }
 
-  /** Returns the full path of an option of the cluster. */
   option(path: string): string {
     return `clusters.${this.cluster}.${path}`;
   }

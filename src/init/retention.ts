@@ -1,4 +1,4 @@
-/** Chooses retention rules whose backups fit on the disk, and reads what an earlier `init` chose. */
+/** Chooses retention rules whose backups fit on the disk, which etcd often shares. Reads what an earlier `init` chose. */
 import { isDeepStrictEqual } from 'node:util';
 import { keptCountOf } from '../retention/forecast.ts';
 import { NO_RULES, optionsOf, RECOMMENDED } from '../retention/recommended.ts';
@@ -6,8 +6,6 @@ import { describePolicy } from '../retention/rules.ts';
 import type { KeepRules } from '../retention/types.ts';
 import { formatBytes, formatDuration, HOUR_MS } from '../util/units.ts';
 import { optionsIn, recordOf } from './config-text.ts';
-
-// Chooses retention rules whose backups fit on the disk, which is often the one that etcd needs.
 
 const SMALLEST: KeepRules = { ...NO_RULES, keepLast: 3, keepDaily: 2 };
 /** Longest first. */

@@ -23,7 +23,6 @@ export async function readServiceUser(): Promise<Owner | undefined> {
   return uid === undefined ? undefined : { uid: Number(uid), gid: Number(gid) };
 }
 
-/** Creates the user unless it exists. */
 export async function ensureServiceUser(signal: AbortSignal): Promise<Owner> {
   const existing = await readServiceUser();
   if (existing !== undefined) return existing;

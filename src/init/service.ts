@@ -35,7 +35,6 @@ export interface ServicePlan {
   readonly createsUser: boolean;
   /** False without systemd, and while the service uses its state directories. */
   readonly laysOutState: boolean;
-  /** The command that starts the service. */
   readonly start: string;
   readonly warnings: readonly string[];
 }

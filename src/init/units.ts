@@ -24,7 +24,6 @@ export interface ServiceNeeds {
   readonly credentials: ReadonlyMap<string, string>;
   /** The names of the credentials without which the service must still start. */
   readonly optionalCredentials?: readonly string[];
-  /** The version of systemd, if it is known. */
   readonly systemd?: number | undefined;
   /** Environment variables whose values are already in the syntax of a unit. */
   readonly variables?: readonly string[];

@@ -16,7 +16,6 @@ const DROPPED_OF_SERVICE =
 const OWN_BINARY = /^etcd-warden(\.[cm]?js|-\d.*)?$/;
 
 export interface ProbeRequest {
-  /** The name of the probe's unit. */
   readonly name: string;
   readonly argv: readonly string[];
   readonly scope: ProbeScope;

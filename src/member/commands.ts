@@ -20,7 +20,6 @@ import { type Addition, type Change, chooseJoinRole, type MemberGate, stopIfRefu
 import { healthyOf, votersOf } from '../etcd/cluster/voters.ts';
 import { clusterText } from '../util/names.ts';
 
-/** The timeout for checking whether a process listens at a peer URL. */
 const PEER_PROBE_TIMEOUT_MS = 2_000;
 /** How long a learner may take to get from MAX_LAG to what etcd considers in sync. */
 const PROMOTION_TIMEOUT_MS = 60_000;

@@ -16,7 +16,6 @@ export type StepNote = string | { readonly warning: string };
 
 export interface DueStep<Kind extends string> {
   readonly kind: Kind;
-  /** The member that the step works on. */
   readonly member: string;
   /** @returns what was done */
   run(): Promise<readonly StepNote[]>;

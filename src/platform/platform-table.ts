@@ -16,7 +16,6 @@ export type Platform = (typeof PLATFORMS)[number] | 'statefulset';
 /** `plain` means that an operator starts etcd manually, or that the start method is unknown. */
 export type PlatformName = Platform | 'openshift';
 
-/** A host that runs a member. */
 export interface MemberHost {
   readonly platform: PlatformName;
   /** The systemd unit without `.service`, the name of a static pod manifest or container, or `NAMESPACE/NAME` of a StatefulSet. */
@@ -217,7 +216,6 @@ export const PLATFORM_TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
 
 export const STOP_PURPOSE = 'Stop etcd, and wait until its process has exited.';
 
-/** Returns one command that stops etcd, and one that starts it. */
 export function serviceCommands(platform: PlatformName, unit: string): { readonly stop: Command; readonly start: Command } {
   const { stop, start } = PLATFORM_TABLE[platform];
   return { stop: described(STOP_PURPOSE, sequence(stop(unit).commands)), start: sequence(start(unit)) };

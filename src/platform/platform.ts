@@ -14,7 +14,6 @@ import { configFileOf, settingOf } from './settings.ts';
 import { memberText } from '../util/names.ts';
 import { isStandaloneContainer } from '../util/container.ts';
 
-/** How one member runs. */
 export interface MemberSetup {
   readonly platform: Platform;
   readonly reason: string;

@@ -56,7 +56,6 @@ export function settingOf({ settings }: Pick<UsedSettings, 'settings'>, name: st
   return configFileOf(settings) === undefined ? latest(settings, name) : valueFrom('file', settings, name);
 }
 
-/** Reads a Boolean setting. */
 export function isSet(used: Pick<UsedSettings, 'settings'>, name: string): boolean {
   return isTrue(settingOf(used, name));
 }

@@ -195,7 +195,6 @@ function fieldsMatching(object: Json | undefined, pattern: RegExp): JsonObject {
   return Object.fromEntries(fields.filter(([name]) => pattern.test(name)));
 }
 
-/** Returns the container's flags that lead to its stores. */
 export function storeFlagsOf({ container }: WardenContainer): string[] {
   // A proxy URL may contain a password, which must not reach the command line of kubectl.
   const connection = flagOptions('store').flatMap(({ name }) => (name.endsWith('-proxy') ? [] : [name]));

@@ -54,7 +54,6 @@ export interface RebuildScope {
   readonly foreign?: readonly DataCopy[];
 }
 
-/** For a new run. */
 export function readRebuildHistories(
   situation: Situation,
   { rebuild, raftLogLoss, planned }: Proposal,

@@ -192,7 +192,6 @@ function bestMemberList(
 interface Revisions {
   /** Undefined if the member of this host reports no status. */
   readonly local: bigint | undefined;
-  /** The highest one that a member reports. */
   readonly reported: bigint;
   /** Includes the disk of this host. */
   readonly highest: bigint;

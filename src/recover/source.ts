@@ -36,7 +36,6 @@ export interface SourceRequest {
   readonly applier: LogApplier;
   /** From `--survivor`. */
   readonly elsewhere: readonly DataSource[];
-  /** Receives the database of the chosen source. */
   readonly sink?: DatabaseSink | undefined;
 }
 

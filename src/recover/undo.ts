@@ -88,7 +88,6 @@ export async function readWritten(
 }
 
 export interface UndoRequest {
-  /** The values of `--lost`. */
   readonly lost: readonly string[];
   /** The new cluster, as far as it is known. */
   readonly cluster: OldCluster | undefined;

@@ -58,7 +58,6 @@ export interface AcceptanceRequest extends ListedStores {
 }
 
 interface Recording {
-  /** What to write to the stores. */
   readonly fact: NewFact;
   readonly loss: LossAccount;
 }

@@ -16,7 +16,6 @@ export interface MemberList {
 export interface RunningCluster extends MemberList {
   /** A configured or detected endpoint leads to it. */
   readonly isAtEndpoint: boolean;
-  /** The number of its members that responded. */
   readonly responders: number;
   /** False if only a server whose certificate was not verified has named some of these members. */
   readonly isTrusted: boolean;

@@ -94,8 +94,6 @@ function isUseful({ stores, ...suggestion }: Suggestion, flag: string): boolean 
   return stores.some((address) => parseStoreAddress(address, '/').kind === type);
 }
 
-// Finds the suggested commands in a message, and completes them.
-
 /** A command is in backticks, or is all that a hint consists of. */
 const START = `(?<=\`|^${HINT_LABEL})`;
 /** The arguments end with the line, or at a backtick that is not quoted. A key may contain one. */

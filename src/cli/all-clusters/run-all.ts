@@ -79,7 +79,6 @@ async function reportFailures({ request: { options, output } }: WholeRun, failur
 
 // Runs a command on one of several clusters, as if `--cluster` had named it.
 
-/** A command that covers all clusters. */
 interface WholeRun {
   readonly request: CommandRequest;
   readonly config: CommandConfig;

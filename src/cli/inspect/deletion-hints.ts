@@ -16,12 +16,10 @@ import type { GetInvocation } from './flags.ts';
 import { applyCommand, getCommand, type GetVariant, overwriteText, targetArgs } from './get-command.ts';
 import { type InspectedSnapshot, isPut, type Sources } from './shared.ts';
 
-/** All searches of one instance share one deadline. */
 export class DeletionHints {
   readonly #invocation: GetInvocation;
   readonly #search: DeletionSearch;
 
-  /** @param opened its `held.last` is the selected revision */
   constructor(invocation: GetInvocation, opened: InspectedSnapshot, sources: Sources, keyring: Keyring) {
     this.#invocation = invocation;
     this.#search = new DeletionSearch(invocation, opened, sources, keyring);

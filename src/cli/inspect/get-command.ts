@@ -1,4 +1,4 @@
-/** Builds the complete `get` commands that hints suggest, also for objects that stay encrypted. */
+/** Builds the complete `get` commands that hints suggest. None inherits --yes, which confirms only what the typed command writes. */
 import { join, resolve } from 'node:path';
 import type { Backup } from '../../catalog/types.ts';
 import type { DiffSide } from '../../inspect/diff.ts';
@@ -14,9 +14,6 @@ import { clusterSettings, settingsForFile } from '../selection.ts';
 import type { GetInvocation } from './flags.ts';
 import { selectionFlags } from './objects.ts';
 import { isPut, LIVE, type Sources } from './shared.ts';
-
-// Builds the complete `get` commands that hints suggest, as variants of the current one. None inherits --yes, which
-// confirms only what the typed command writes.
 
 /** A part that is left out stays as the user typed it. */
 export interface GetVariant {
@@ -106,7 +103,6 @@ function givenSwitches({ options }: GetInvocation, names: readonly (keyof GetInv
 
 // Loads the API server's keys for `get`, and says how to restore the objects that stay encrypted.
 
-/** The data that `get` shows. */
 export interface ShownData {
   /** The name of the backup, the file or the cluster. */
   readonly name: string;

@@ -150,7 +150,6 @@ async function getLive(invocation: GetInvocation, target: Target): Promise<Comma
 interface StoredData extends ShownData {
   readonly opened: InspectedSnapshot;
   readonly sources: Sources;
-  /** The selected revision. */
   readonly at: bigint;
 }
 
@@ -287,7 +286,6 @@ interface FoundKey {
   readonly modRevision: bigint;
   readonly version: bigint;
   readonly lease: bigint;
-  /** The requested revision. */
   readonly at: bigint;
   readonly source: Record<string, unknown>;
   /** Describes the source and the revisions at which the key can be read. */

@@ -56,7 +56,6 @@ export async function noteNewerValue(
   return undone !== undefined;
 }
 
-/** Returns the generic hint for keys whose deletion revision is unknown. */
 export function deletionHint(key: Buffer): string {
   return `the change log shows when keys were deleted: \`${command('etcd-warden', 'changes', '--since', '1d', key.toString())}\`. Then add --revision with a revision before the deletion`;
 }

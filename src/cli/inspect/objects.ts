@@ -64,7 +64,6 @@ export function namesBuiltInKind({ selection }: Target): boolean {
 export type Located =
   /** A single key, which may not exist. `object` is set if the key was resolved from a Kubernetes name. */
   | { readonly key: Buffer; readonly object?: FoundObject; readonly selection?: ObjectSelection }
-  /** A selection of several objects. */
   | { readonly key?: undefined; readonly selection: ObjectSelection };
 
 /** @param source name of the backup, the file or the cluster */

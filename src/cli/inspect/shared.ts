@@ -29,7 +29,6 @@ export interface Sources {
   readonly cluster: string | undefined;
   readonly catalog: Catalog | undefined;
   readonly stores: readonly Store[];
-  /** The stores that contain the change log. */
   readonly changeStores: readonly Store[];
   readonly identities: readonly string[] | undefined;
 }

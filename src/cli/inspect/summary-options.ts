@@ -6,7 +6,6 @@ import type { ChangesInvocation } from './flags.ts';
 const DEFAULT_DEPTH = 3;
 
 export interface SummaryOptions {
-  /** The maximum number of rows. */
   readonly limit: number;
   readonly depth: number;
   readonly separator: string;

@@ -49,7 +49,6 @@ export class Reporter {
     this.progress = progressLine(request.output, { quiet });
   }
 
-  /** Returns the reporter for one of several clusters. */
   async forCluster(config: CommandConfig, { err, showsProgress }: Pick<Output, 'err'> & { showsProgress: boolean }): Promise<Reporter> {
     const request = { ...this.#request, output: { ...this.#request.output, err } };
     const suggestions = await loadSuggestions({ ...request, options: config.options }, config.loaded);

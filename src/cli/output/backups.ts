@@ -158,7 +158,6 @@ export function backupJson(backup: Backup): Record<string, unknown> {
   };
 }
 
-/** Returns everything in the catalog except the backups. */
 export function catalogJson({ generations, discontinuities, anomalies, unreachable }: Catalog): Record<string, unknown> {
   return {
     generations: generations.map(generationJson),

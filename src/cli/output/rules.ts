@@ -26,7 +26,6 @@ export function aboutMember({ member, message }: CheckedRule): string {
   return member === undefined || message.includes(member) ? message : `${member}: ${message}`;
 }
 
-/** Lists every rule with its verdict. */
 export function rulesTable(rules: readonly (CheckedRule & { readonly verdict: string })[]): Text {
   return rules.length === 0 ? undefined : ['', table(COLUMNS, rules)];
 }

@@ -162,7 +162,6 @@ export function indentedCommands(commands: readonly Command[], spaces: number): 
   return indented(verbatim(commands.flatMap(screenLinesOf).join('\n')), spaces);
 }
 
-/** Formats a paragraph with a hanging indent. */
 export function hanging(text: string, spaces: number): Text {
   return (width, edit) => render(indented(text, spaces), width, edit).slice(spaces);
 }

@@ -83,7 +83,6 @@ export function wrap(text: string, maxWidth: number): string[] {
   return [...lines, rest.join('')];
 }
 
-/** Truncates a text to fit on one line. */
 export function truncateTo(text: string, maxWidth: number): string {
   const characters = [...text];
   return characters.slice(0, fittingIn(characters, maxWidth)).join('');

@@ -58,8 +58,6 @@ function parseTime(flag: string, text: string, endMs: number, nowMs: number): nu
   return Math.max(0, timeMs);
 }
 
-// Prints the report of one cluster. `--json` has what the tables leave out.
-
 const MAX_ROWS = 6;
 const MAX_NAMED = 3;
 const OFFLINE = 'offline (no etcd was started)';

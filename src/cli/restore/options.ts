@@ -85,7 +85,6 @@ function resolveBinary(name: string | undefined): string | undefined {
   return name?.includes('/') === true ? resolve(name) : name;
 }
 
-/** Returns undefined without `--from-data-dir`. */
 function memberDirectory(given: RestoreArgs, cluster: ClusterConfig | undefined, stateDir: string): DataDirOptions | undefined {
   const path = pathOf(given, 'fromDataDir');
   const walDir = pathOf(given, 'fromWalDir');

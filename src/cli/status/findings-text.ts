@@ -7,7 +7,6 @@ import { nextText } from '../output/steps.ts';
 import { colored, labelled, type Text } from '../output/text.ts';
 import { nullable } from '../../util/values.ts';
 
-/** These findings are already covered by the notes of `status`. */
 const COVERED_BY_NOTES: ReadonlySet<FindingCode> = new Set<FindingCode>(['store-unreachable', 'store-missing', 'generation-unaccepted']);
 
 /** @param steps the next steps for the operator */

@@ -221,7 +221,6 @@ export function describeWork({ elected, lock, error }: WorkReport): Record<'elec
 }
 
 export interface DaemonSetup extends Pick<DaemonView, 'enabledUnit'>, Partial<Pick<DaemonView, 'isStopped'>> {
-  /** How to start the daemon. */
   readonly startAdvice: string;
 }
 

@@ -10,8 +10,6 @@ import { replaceAfterLearners } from './members.ts';
 import { composeNotes, goBackCommandOf } from './recover.ts';
 import type { AdviceFacts, Adviser } from './types.ts';
 
-// Advice for members that have different data, or that drop writes.
-
 export const dataSteps: Adviser = ({ code, measured }, facts) => {
   const { view, warden } = facts;
   if (view === undefined) return [];

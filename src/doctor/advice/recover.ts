@@ -13,8 +13,6 @@ import { command } from '../../util/quote.ts';
 import { locationOf } from '../rolling/command-builders.ts';
 import type { AdviceFacts, Adviser } from './types.ts';
 
-// Advice for a cluster that only a restore can bring back.
-
 const LAST_RESORT = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
 const ANSWER = 'the restore plan; the command changes nothing';
 const MANUAL_NOTE = 'docs/guides/restore.md has the steps';

@@ -128,7 +128,6 @@ function execInSidecar(unit: string, pod: string, execFlags: readonly string[] =
   return kubectlFor(unit, 'exec', ...execFlags, pod, '-c', 'etcd-warden', '--');
 }
 
-/** @param flags the flags of `member replace` */
 export function podReplacement(member: PodToReplace, flags: readonly string[], why: string, facts: AdviceFacts): Step[] {
   const { host, sidecar, view, warden } = facts;
   const unit = host?.unit ?? '/';

@@ -18,7 +18,6 @@ import type { HostBackupFacts, RecordingFacts } from './facts.ts';
 // Assesses the backups from one host. A directory store may be a different disk on each host, and then only the host
 // that takes the backups fills its own.
 
-/** Returns the facts that one inventory provides. */
 export function listedFactsOf(inventory: BackupInventory): Omit<BackupFacts, 'drills'> {
   const { newest, newestComplete, unaccepted, proof, maxAgeMs = Infinity } = inventory;
   return { inventory, newest, newestComplete, unaccepted, disagreement: proof.disagreement, maxAgeMs };

@@ -21,7 +21,6 @@ export interface ClusterFacts {
   readonly checked?: readonly Finding[];
 }
 
-/** The backups, as one host finds them. */
 export interface HostBackupFacts extends BackupFacts {
   readonly takenBy: BackupTaker;
   /** The active daemon, if it has no backup schedule although this process has. Only a standby knows that there is one. */

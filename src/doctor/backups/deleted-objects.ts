@@ -10,7 +10,6 @@ export interface DeletedObjects {
   readonly note?: StoreNote;
 }
 
-/** Checks whether a store retains deleted objects. */
 export async function checkDeletedObjects(store: StoreConfig, { logger, signal }: Dependencies): Promise<DeletedObjects> {
   if (store.type === 'local') return { stay: false };
   if (store.type === 'azure') {

@@ -60,7 +60,6 @@ export interface Failure {
   readonly hint?: string | undefined;
 }
 
-/** Formats an error with its hint. */
 export function failureText({ message, hint }: Failure): string {
   return hint === undefined ? message : `${message.replace(/\.$/, '')}; ${hint}`;
 }

@@ -344,7 +344,6 @@ const AUTO_TLS = [
   { kind: 'peer', side: 'peer', flag: '--peer-auto-tls' },
 ] as const;
 
-/** Returns the kinds of ports for which this etcd generates its own certificate. */
 export function autoTlsPortsOf(launch: Pick<Launch, 'settings'>): Port['kind'][] {
   const secure = AUTO_TLS.filter(({ side }) => TLS_SCHEME.test(settingOf(launch, `listen-${side}-urls`) ?? ''));
   return secure.filter(({ side }) => usesAutoTls(launch, side)).map(({ kind }) => kind);

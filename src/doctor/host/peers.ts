@@ -32,7 +32,6 @@ export interface PeerOptions {
   readonly user?: string | undefined;
   /** What members that respond have reported, with the configured credentials. */
   readonly view?: ClusterView | undefined;
-  /** The successions in the stores. */
   readonly readSuccessions?: (() => Promise<readonly Succession[] | undefined>) | undefined;
 }
 

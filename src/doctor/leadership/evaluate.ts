@@ -217,11 +217,9 @@ interface Incident {
   readonly elections: ElectionCount;
   readonly failedWrites: number;
   readonly diagnosis: Diagnosis;
-  /** The members, with the stats that led to the diagnosis. */
   readonly members: readonly MemberStats[];
   /** The names of members without metrics. */
   readonly missing: readonly string[];
-  /** Undefined if the current timings are unknown. */
   readonly current: Timings | undefined;
   readonly wanted: Timings;
 }

@@ -15,7 +15,6 @@ export interface Remedy {
   /** Member IDs in hex. */
   readonly suspects: readonly string[];
   readonly cause: InstabilityCause;
-  /** The timings to set on all members. */
   readonly timings?: Timings | undefined;
   readonly current: Timings | undefined;
   readonly preVote: boolean;

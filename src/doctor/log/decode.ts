@@ -118,7 +118,6 @@ export interface Format {
 const USAGE_HINT = 'for example: journalctl -u etcd | etcd-warden doctor --log -';
 const UTF_16_HINT = 'for UTF-16: iconv -f UTF-16LE -t UTF-8 FILE | etcd-warden doctor --log -';
 
-/** Formats that are identified by magic bytes at an offset. */
 const MAGIC: readonly (readonly [offset: number, bytes: string, format: Format])[] = [
   [16, '\xed\xda\x0c\xed', { name: 'an etcd database', hint: 'to check a snapshot or a copy of member/snap/db: etcd-warden verify FILE' }],
   [0, 'LPKSHHRH', { name: 'a binary systemd journal', hint: 'journalctl --file FILE -u etcd | etcd-warden doctor --log -' }],

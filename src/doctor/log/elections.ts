@@ -54,7 +54,6 @@ export const CAUSES = [
 ] as const;
 type ElectionCause = (typeof CAUSES)[number];
 
-/** Elections with these causes are intentional. */
 const PLANNED: readonly ElectionCause[] = ['handed-over', 'stopped'];
 
 export function isPlanned(election: Election): boolean {

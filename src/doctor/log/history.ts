@@ -56,7 +56,6 @@ export class LogHistory {
   /** Requests that took a second or longer. */
   slowRequests = 0;
   longestRequestMs = 0;
-  /** Reads that waited for the leader. */
   readWaits = 0;
   clock: { readonly peer: string; readonly ms: number; readonly timeMs: number | undefined } | undefined;
   /** Contacts with foreign clusters, by cluster ID. */

@@ -81,7 +81,6 @@ export class Members {
     this.unassigned += 1;
   }
 
-  /** Gives an event to the member that is logging to the stream. */
   #assign(stream: Stream, event: Exclude<LogEvent, { kind: 'member' }>, timeMs: number | undefined): void {
     if (event.kind === 'settings') {
       // Every process reports its version first.

@@ -4,7 +4,6 @@ import type { MetricsSample } from '../metrics-sample.ts';
 import type { NewSetting } from '../../platform/settings.ts';
 import type { Finding } from '../types.ts';
 
-/** The input for evaluating the members. */
 export interface MembersObservation {
   readonly view: ClusterView;
   /** Metrics samples by hex member ID. Members without a sample are omitted. */

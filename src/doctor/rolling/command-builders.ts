@@ -18,7 +18,6 @@ export function wardenCommand(target: CommandTarget, ...args: readonly string[])
   return withConnectionFlags(target, command('etcd-warden', ...args));
 }
 
-/** Builders for commands that connect to the cluster. */
 export interface CommandBuilders {
   /** Returns `etcd-warden ARGS`, with all flags needed to connect to this cluster and its stores. */
   readonly warden: (...args: readonly string[]) => string;

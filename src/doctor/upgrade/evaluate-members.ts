@@ -65,7 +65,6 @@ export function evaluateReleases({ view, target }: UpgradeFacts): Finding[] {
   return [...findings, ...evaluateTarget(target, oldest)];
 }
 
-/** Returns one finding for each running release that can lose data. */
 export function evaluateRunningReleases({ members }: Pick<ClusterView, 'members'>): Finding[] {
   return Array.from(byVersion(members), ([version, group]): Finding[] => {
     const [measured, ...evidence] = bugsOf(version).flatMap((bug) => (bug.affects.data === undefined ? [] : [bugText(bug, version)]));

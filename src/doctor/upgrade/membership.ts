@@ -186,7 +186,6 @@ export interface BackupLists extends Differences {
   readonly gap: string | undefined;
 }
 
-/** The result that the daemon caches. */
 interface CachedComparison extends Differences {
   readonly gap: string | undefined;
   /** The live list from the last doctor run: whether each member is a learner, by hex member ID. */

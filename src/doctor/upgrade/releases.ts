@@ -89,7 +89,6 @@ export function recommendedRelease(minor: number): string {
 
 const FIRST_MINOR_WITH_DOWNGRADE_STATUS = 6;
 
-/** Whether a member of this version reports an enabled downgrade. */
 export function reportsDowngrade(version: string): boolean {
   return (releaseOf(version)?.minor ?? 0) >= FIRST_MINOR_WITH_DOWNGRADE_STATUS;
 }

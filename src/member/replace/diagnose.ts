@@ -133,7 +133,6 @@ function symptomsOnDisk(member: Member, view: ClusterView, data: ReplaceState['d
   return found;
 }
 
-/** Returns the symptoms from the etcd log that still apply. */
 function currentSymptomsIn(
   log: readonly Symptom[],
   member: Member,

@@ -62,7 +62,6 @@ export interface Subject {
   readonly old: Member | undefined;
   /** The member that was added in place of the old member. */
   readonly fresh: Member | undefined;
-  /** Undefined when unknown. */
   readonly peerUrls: readonly string[] | undefined;
   readonly clientUrls: readonly string[];
   /** The member was a learner, and remains a learner. */

@@ -1,4 +1,4 @@
-/** Waits until a restarted member has caught up, and checks that clients reach it. */
+/** Waits until a restarted member has caught up and clients reach it: over the configured connection, or the one its settings imply. */
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
@@ -12,8 +12,6 @@ import type { StartWatch } from '../../platform/service/start.ts';
 import { AGAIN, poll } from '../../util/waiting.ts';
 import { joinProgress } from '../join.ts';
 import { checkDirectly, type DirectResult, findAccessesAt } from './direct-check.ts';
-
-// Waits until a restarted member has caught up. It tries the configured connection, and the one that its settings imply.
 
 export interface CatchUp {
   readonly name: string;

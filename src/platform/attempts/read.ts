@@ -25,7 +25,6 @@ import { type JournalHead, type OpenJournal, readJournalsOf } from './journals.t
 /** More than a restore writes to the WAL. */
 const RESTORED_WAL_BYTES = 65_536;
 
-/** Data that is in the directory, or was in it. */
 export interface DataVersion extends DataPaths {
   /** In hex. Undefined if its WAL cannot be read. */
   readonly clusterId: string | undefined;

@@ -120,7 +120,6 @@ export async function readApiServerCertificates(
 }
 
 interface LocalCluster {
-  /** All instances of this host. */
   readonly instances: readonly EtcdInstance[];
   /** Those that belong to the cluster. */
   readonly own: readonly EtcdInstance[];

@@ -161,7 +161,6 @@ function withFlagsOf(running: Launch, next: Launch): Launch['settings'] {
   return [...next.settings.filter(({ name, source }) => source !== 'flag' || !isInProcess(name)), ...running.settings];
 }
 
-/** Describes an instance in one line of a list. */
 export function describeInstance({ label, pid, effective: { name, dataDir }, identity, next }: EtcdInstance): string {
   const facts = [
     name && `member ${name}`,

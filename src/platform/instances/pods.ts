@@ -72,7 +72,6 @@ function isOriginal(manifest: string, other: string): boolean {
   return originalOf([manifest, other]) === manifest;
 }
 
-/** Returns a launch for each container of the pod that runs etcd. */
 export async function readPodLaunches(text: string, root: string): Promise<Launch[]> {
   const { containers, volumes } = await parsePod(text);
   const commands = await Promise.all(

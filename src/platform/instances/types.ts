@@ -22,7 +22,6 @@ export interface EtcdInstance extends Definition {
 
 /** How this host reaches the client port of a container. */
 export interface ContainerNetwork {
-  /** The name of its Compose project. */
   readonly project: string | undefined;
   /** An address of this host that Docker forwards to it, also after a restart. */
   readonly published: string | undefined;

@@ -10,8 +10,6 @@ import { listNames } from '../instances/files.ts';
 import { readManifestFiles, readPodName } from '../instances/pods.ts';
 import type { Definition } from '../instances/types.ts';
 
-// Reads the log of an etcd that writes it to a file, instead of to the journal or the log of its container.
-
 const TAIL_BYTES = 256 * 1024;
 const DISK_TIMEOUT_MS = 2_000;
 /** The time of a file comes from a coarser clock than ours. */

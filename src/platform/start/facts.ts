@@ -46,7 +46,6 @@ export async function readStartFacts({ platform, label, unit, next }: StartSubje
   return { ...subject, nowMs: now.getTime(), service, binary, directories, listeners, tlsFiles };
 }
 
-/** Returns the release that a unit would start. */
 export async function readEtcdVersion({ unit, next }: StartSubject, signal: AbortSignal): Promise<string | undefined> {
   const service = await readUnitFacts(`${unit}.service`, signal);
   return (await probeBinary({ ...next, settings: [] }, service?.account, signal))?.version;

@@ -13,7 +13,6 @@ export interface EtcdStatefulSet {
   readonly name: string;
   readonly object: StatefulSet;
   readonly podSpec: PodSpec;
-  /** The etcd container. */
   readonly container: Container;
   /** This is 0 after a scale-down. */
   readonly replicas: number;
@@ -34,7 +33,6 @@ export interface EtcdPod {
   readonly mounts: readonly PodVolumeMount[];
 }
 
-/** A volume mounted in the etcd container. */
 export interface PodVolumeMount {
   readonly volume: string;
   readonly path: string;

@@ -63,7 +63,6 @@ export function findReturnedQuorum({ reads }: Observation, run: PastRebuild): Re
 }
 
 export interface OldStart {
-  /** The values of `--lost`. */
   readonly lost: readonly string[];
   /** The cluster ID that the peer port of the host after `--join` reports. */
   readonly joinedPeer: string | undefined;

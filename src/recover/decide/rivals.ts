@@ -168,7 +168,6 @@ function mayHaveMajorityAgain({ clusterId }: RunningMember, { running }: Observa
   return serving.length >= majority(record.voters);
 }
 
-/** Describes a rival that was found by one of its members. */
 function runningRivalOf({ clusterId, endpoint, isIdentified }: RunningMember, { graph }: Family): Rival {
   const wasUndone = graph.linksTo(clusterId).some(isUndone);
   const canBeAccepted = !wasUndone && graph.heirOf(clusterId) !== undefined;

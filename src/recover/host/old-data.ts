@@ -65,7 +65,6 @@ async function locateWal(setAside: DataPaths): Promise<string> {
   return isOnlyMember ? join(setAside.dataDir, 'wal') : walDirectoryOf(setAside);
 }
 
-/** Returns where an undo has moved the new data. */
 export function locateUndoneData({ member, stamp }: MovedData): Promise<DataPaths | undefined> {
   return locateSetAside(member, (paths) => paths.findLast((path) => path.includes(`${ROLLED_BACK}${stamp}`)));
 }

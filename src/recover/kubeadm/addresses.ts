@@ -22,7 +22,6 @@ export type OldEndpoint =
 export interface OldNetwork {
   /** The IP addresses that the new host's address replaces. */
   readonly addresses: readonly string[];
-  /** The port of the API server. */
   readonly port: number;
   readonly endpoint: OldEndpoint;
 }

@@ -42,7 +42,6 @@ export interface ApiServerManifest {
   readonly port: number;
   /** A URL that can only reach this host. The advertised address may be a virtual one. */
   readonly localUrl: string;
-  /** The URL for clients. */
   readonly url: string;
   readonly tolerationSeconds: number;
 }

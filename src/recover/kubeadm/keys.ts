@@ -1,4 +1,4 @@
-/** Reads what the data to recover says about its control plane, and chooses the keys and CAs that fit it. */
+/** Reads what the data to recover says about its control plane, and chooses the encryption configuration, keys and CAs that fit it. */
 import { createPublicKey, X509Certificate } from 'node:crypto';
 import { ControlPlaneFiles } from '../../backup/kubernetes/control-plane.ts';
 import type { Bolt } from '../../boltdb/bolt.ts';
@@ -21,8 +21,6 @@ import { plural } from '../../util/words.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
 import { type FileContent, type FileSet, type LazyFileSet, textIn } from './file-sets.ts';
 
-// Chooses the encryption configuration, the CAs and the service account key that fit the data to recover.
-
 export interface EncryptionFile {
   readonly path: string;
   readonly text: string;
@@ -43,7 +41,6 @@ const KEY_NAMES = Object.keys(KEYS) as KeyName[];
 export interface ChosenKeys {
   /** By path within the certificates directory. */
   readonly files: ReadonlyMap<string, FileContent>;
-  /** The keys that no set has. */
   readonly missing: readonly KeyName[];
   readonly from: readonly string[];
 }

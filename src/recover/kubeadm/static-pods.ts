@@ -145,7 +145,6 @@ export interface RecoveredCluster {
   readonly data: ClusterData;
   /** Undefined if the data is not encrypted at rest. */
   readonly encryption: EncryptionFile | undefined;
-  /** kubeadm's ClusterConfiguration. */
   readonly configuration: JsonObject;
   readonly version: string;
   readonly certificatesDir: string;

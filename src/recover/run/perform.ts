@@ -24,7 +24,6 @@ export interface HostRun {
   /** Of the last recovery or join on this host. */
   readonly journal: SavedJournal | undefined;
   readonly readings: Readings;
-  /** Receives the progress of the steps. */
   readonly stepProgress: RecoverContext['progress'];
 }
 

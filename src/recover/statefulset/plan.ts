@@ -59,7 +59,6 @@ export function journalOf({ journal }: Session): NonNullable<Session['journal']>
   return journal;
 }
 
-/** Returns the verdict on which a plan rests. */
 export function verdictOf<Action extends PodVerdict['action']>(
   { action, member }: { readonly action: Action; readonly member: string },
   { verdicts }: Readings,

@@ -144,7 +144,6 @@ export async function readLastExit(
   return { message, fix: START_REMEDIES[exit.cause].replace(/\.$/, '') };
 }
 
-/** Returns the status of the etcd container. */
 export function containerOf(pod: Pod | undefined, set: EtcdStatefulSet): ContainerStatus | undefined {
   return objectsOf(pod?.status?.containerStatuses).find((each) => each.name === set.container.name);
 }

@@ -38,7 +38,6 @@ export interface BuiltDatabase {
   readonly sha256: string;
 }
 
-/** A file in a helper pod. */
 export interface PodFile extends BuiltDatabase {
   readonly path: string;
 }
@@ -74,7 +73,6 @@ export interface Channel {
 
 const PROGRESS_INTERVAL_MS = 250;
 
-/** Serves one request in a helper pod. */
 export async function serveTask(signal: AbortSignal, run: (request: TaskRequest, channel: Channel) => Promise<unknown>): Promise<void> {
   const asText = (_: string, value: unknown): unknown => (typeof value === 'bigint' ? String(value) : value);
   const send = (event: TaskEvent): void => void process.stdout.write(`${JSON.stringify(event, asText)}\n`);

@@ -85,7 +85,6 @@ async function checkSpace(session: Session, plan: SetRebuild, readings: Readings
   await Promise.all(mounted.map(async (pod) => session.helpers.run(await openHelper(session, pod), 'checkSpace', databaseBytes)));
 }
 
-/** @returns the warnings for the screen */
 async function checkStop({ kubectl, set, gitOps, signal }: Session, { touched }: SetChange): Promise<string[]> {
   if (touched.length === 0) return [];
   await checkPausing(kubectl, gitOps.pausable, signal);

@@ -32,7 +32,6 @@ export async function readDigest(path: string, signal: AbortSignal): Promise<Bui
   return { bytes: (await stat(path)).size, sha256: hash.digest('hex') };
 }
 
-/** Lists the snapshots of older versions that salvages have left on the volume. */
 export async function listOlderVersions(context: TaskContext): Promise<string[]> {
   return (await listVolume(context)).filter(isOlderVersions);
 }

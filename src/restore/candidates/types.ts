@@ -54,7 +54,6 @@ export interface DiskLocation {
 export interface RankedSources {
   /** The best source comes first, and unusable sources come last. */
   readonly sources: readonly DataSource[];
-  /** Undefined if there is nothing to restore from. */
   readonly best: DataSource | undefined;
   /** One sentence that explains the choice. */
   readonly why: string;

@@ -23,7 +23,6 @@ import { resolveOverlaps } from './overlapping-segments.ts';
 import { ChangesError, type RecoveryPoint } from './recovery-point.ts';
 
 export interface RecoveryPointInputs {
-  /** The stores that contain the backups. */
   readonly stores: readonly Store[];
   readonly changeStores: readonly Store[];
   readonly identities: readonly string[] | undefined;
@@ -219,7 +218,6 @@ export class HistoryContinuityCheck {
     return this.#reached;
   }
 
-  /** The callbacks for the database build. */
   get callbacks(): Required<Pick<BuildOptions, 'onComplete' | 'onSegment' | 'onEarlier' | 'onCommon'>> {
     return {
       onComplete: (revision) => (this.#reached = revision),

@@ -47,7 +47,6 @@ export function recordingOf(
 
 /** The stores lack writes that the cluster may have had at the requested time. */
 export interface Gap {
-  /** Says what is missing. */
   readonly reason: string;
   /** The arguments that name the last point before the gap: a backup ID, and its revision if that is needed. */
   readonly before: readonly string[];

@@ -94,7 +94,6 @@ interface History {
   readonly segments: readonly StoredSegment[];
 }
 
-/** The backups and change log segments of all generations. */
 interface AllGenerations {
   readonly catalog: Catalog;
   readonly segments: readonly StoredSegment[];
@@ -415,7 +414,6 @@ function duplicateRevisionNotes(
   return [`a newer history of the cluster also has a revision ${revision}: \`${command(id, '--revision', String(revision))}\``];
 }
 
-/** Finds a later backup whose history still contains the revision. */
 function findContainingBackup(revision: bigint, { bases }: History): RestorePath<Base, StoredSegment> | undefined {
   const base = bases.find((each) => each.first <= revision && revision <= each.revision);
   return base && { base, segments: [] };

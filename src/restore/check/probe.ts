@@ -12,7 +12,6 @@ import type { RestoreContext } from '../build/types.ts';
 
 // Probes a restored cluster for everything except hashes, so the probe blocks writes on no member.
 
-/** A member that responded to the probe. */
 export interface ObservedMember {
   readonly status: MemberStatus;
   /** The member list as this member reports it. */

@@ -16,7 +16,6 @@ export interface RestoredMember {
   /** The member ID in hexadecimal. */
   readonly id: string;
   readonly name: string;
-  /** The endpoint at which the member responded. */
   readonly endpoint: string | undefined;
   readonly version: string | undefined;
   /** The decimal revision from the member's latest response. */

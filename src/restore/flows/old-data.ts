@@ -76,7 +76,6 @@ export interface ClusterFacts {
   readonly members: readonly Pick<StoredMember, 'id' | 'name' | 'clientUrls'>[];
 }
 
-/** The cluster that the source of a restore comes from. */
 export interface SourceCluster extends ClusterFacts {
   readonly name: string;
   /** The IDs of the clusters that preceded or replaced it. */

@@ -37,7 +37,6 @@ export interface PlanOptions {
   commandFor(platform: DetectedPlatform): WardenCommand;
   readonly flags: PlanFlags;
   readonly preview: PreviewOptions;
-  /** Finds further warnings about the chosen backup. */
   findWarnings(backup: Backup | undefined): Promise<readonly string[]>;
   /** Adapts the input of a plan to the pods or the other hosts that run its commands. */
   adapt(input: PlanInput, prepared: PreparedRestore): Promise<PlanInput>;

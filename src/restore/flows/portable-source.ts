@@ -33,9 +33,7 @@ export interface PortableSource {
   readonly azureIdentity: boolean;
 }
 
-/** What is read there. */
 export interface ReadBackups {
-  /** The names of the stores. */
   readonly stores: readonly string[];
   readonly cluster: string | undefined;
   readonly isEncrypted: boolean;

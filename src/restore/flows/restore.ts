@@ -45,7 +45,6 @@ export interface RunOptions extends Pick<PlanOptions, 'flags' | 'findWarnings'> 
   showLoss(loss: LossAccount, newer: NewerData | undefined): void;
   /** Called after `showLoss`. Throws to refuse. */
   confirm(old: OldData, source: string): Promise<void>;
-  /** Whether `confirm` prompts the operator. */
   readonly isPrompted: boolean;
   readonly onSwap: OnSwap;
 }

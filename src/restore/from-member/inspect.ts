@@ -197,7 +197,6 @@ async function isFile(path: string): Promise<boolean> {
   }
 }
 
-/** Formats the member ID and cluster ID for messages. */
 export function ownerText({ clusterId, memberId }: Pick<RaftLog, 'clusterId' | 'memberId'>): string {
   return `member ${hex(memberId)} of cluster ${hex(clusterId)}`;
 }

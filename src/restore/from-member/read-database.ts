@@ -21,9 +21,7 @@ import type { RaftLog } from './raft-log.ts';
 import { CLIENT_SOCKET, makeScratchMember, PEER_SOCKET, readMemberBuckets, replaceBuckets, SCRATCH_CLUSTER } from './scratch-member.ts';
 
 export interface DataDirReadOptions {
-  /** The data directory. */
   readonly path: string;
-  /** The directory in which the database copy is created. */
   readonly directory: string;
   /** Scan the entire database even if etcd is running on it, or a backup replaces it. A restore does that anyway. */
   readonly scanFirst?: true | undefined;

@@ -1,8 +1,6 @@
-/** Describes data from a damaged member: how it was reconstructed or checked, and how an operator accepts a loss. Pure. */
+/** Describes data from a damaged member as plain JSON: how it was reconstructed or checked, and how an operator accepts a loss. Pure. */
 import { count, shortList } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
-
-// Describes data that was reconstructed because a member's database is damaged. All fields are JSON-serializable. Pure.
 
 export interface Reconstruction {
   /** What the raft log was applied to. */
@@ -74,7 +72,6 @@ const DOUBT_TEXT: Readonly<Record<DoubtfulKey['doubt'], string>> = {
 /** `--json` has all of them. */
 const MAX_LISTED = 8;
 
-/** Returns one sentence for each kind of loss. */
 export function lossSentences(reconstruction: Reconstruction | undefined): string[] {
   const { revision, loss } = reconstruction ?? {};
   if (loss === undefined) return [];

@@ -82,7 +82,6 @@ export async function salvageTree(tree: Bolt, attempt: Attempt): Promise<Salvage
 
 export const NO_LOSS: Loss = { holes: [], doubtfulKeys: [], unlistedEstimate: 0, olderVersions: null };
 
-/** Finds the nearest anchors around each hole. */
 async function findAnchors(
   db: Bolt,
   found: readonly Hole[],

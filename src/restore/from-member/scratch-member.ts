@@ -56,7 +56,6 @@ const WRITE_BYTES = 2 ** 20;
 
 export interface ScratchRequest {
   readonly dataDir: string;
-  /** The database file to copy. */
   readonly database: string;
   /** The Raft position up to which the log is applied to the database. */
   readonly applied: LogPosition;
@@ -99,7 +98,6 @@ async function editMembers(path: string, { index }: LogPosition, signal: AbortSi
   }
 }
 
-/** Replaces small buckets of a database in the scratch directory. */
 export async function replaceBuckets(path: string, buckets: readonly SmallBucket[], signal: AbortSignal): Promise<void> {
   const file = await openDatabaseFile(path, { isScratch: true });
   try {

@@ -1,4 +1,4 @@
-/** Finds out where the history of a disk, a member or a cluster ends. */
+/** Finds out where the history of a disk, a member or a cluster ends. What cannot be read is a result, not an error. */
 import { realpath } from 'node:fs/promises';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { asDataDir } from '../../data-dir/moved-away.ts';
@@ -9,8 +9,6 @@ import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.
 import { withTimeout } from '../../util/timeouts.ts';
 import type { History } from './account/types.ts';
 import type { DataCopy } from './compare.ts';
-
-// Finds out where the history of a disk, a member or a cluster ends. What cannot be read is a result, not an error.
 
 const STATUS_TIMEOUT_MS = 3_000;
 
@@ -28,7 +26,6 @@ export function withHistory(copy: DataCopy, changes: Partial<DataCopy['history']
   return { ...copy, history: { ...copy.history, ...changes } };
 }
 
-/** Returns the copy as if it ended at this revision. */
 export function endingAt(copy: DataCopy, revision: string | undefined): DataCopy {
   return withHistory(copy, { revision, unapplied: undefined, raftIndex: undefined });
 }

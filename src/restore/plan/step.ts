@@ -7,8 +7,6 @@ import { runBy } from '../../util/script.ts';
 import type { Content } from '../build/types.ts';
 import type { MemberPlan, PlanStep, PlanStepName } from './types.ts';
 
-// Helpers shared by all steps of a plan.
-
 export const EACH_MEMBER_HOST = "each member's host";
 
 type Optional = 'member' | 'notes' | 'commands' | 'answer';

@@ -199,7 +199,6 @@ function cleanUp(last: PlanStep, { noEtcd, stagingDir }: PlannedSurvivor): PlanS
   return { ...last, commands: [...last.commands, ...directories.map(removalOf)] };
 }
 
-/** The commands for the stores of this host. */
 export interface StoreCommands {
   readonly accept: string;
   readonly backup: string;

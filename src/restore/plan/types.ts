@@ -49,7 +49,6 @@ export interface PlanSource {
   readonly suspect: string | undefined;
   readonly alarms: readonly string[];
   readonly encrypted: boolean;
-  /** The host files that were stored with the backup. */
   readonly files?: StoredFiles | undefined;
   /** What the API server needs to read the data. */
   readonly apiServer?: KubernetesNeeds | undefined;
@@ -97,7 +96,6 @@ export interface HostState {
   readonly startedPods: readonly string[];
   /** Those, and the pods whose manifests are where a plan puts them. */
   readonly knownPods: readonly string[];
-  /** The number of voters in the restored data. */
   readonly oldVoters: number;
   /** By restored member: the settings of the next start of the etcd that it replaces, if all of them can be read. */
   readonly nextSettings?: Readonly<Record<string, UsedSettings | undefined>>;
@@ -138,7 +136,6 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   /** The static pods on this host that the plan stops, and that a second file defines. */
   readonly copiedManifests?: readonly CopiedManifest[];
   readonly targets: readonly PlanTarget[];
-  /** The members in the restored data. */
   readonly oldMembers?: readonly StoredMember[] | undefined;
   readonly replacement?: Replacement | undefined;
   /** The units of the omitted members that run on this host, by member. */

@@ -1,4 +1,4 @@
-/** Compares the data that a restore would bring back with the current data, and summarizes the differences. */
+/** Compares the data that a restore would bring back with the current data. Memory use does not depend on the number of keys. */
 import { createHash } from 'node:crypto';
 import { collectGarbage } from '../../archive/free-memory.ts';
 import { type DiffCounts, differences, type DiffSide, noDifferences, type SideKey } from '../../inspect/diff.ts';
@@ -11,8 +11,6 @@ import type { Resource } from '../../kubernetes/types.ts';
 import { COMPACT_KEY } from '../../mvcc/kubernetes.ts';
 import { isWanted } from '../build/database/records.ts';
 import type { Content } from '../build/types.ts';
-
-// Compares the data that a restore would bring back with the current data. Memory use does not depend on the number of keys.
 
 export interface PreviewKey extends SideKey {
   /** The digest of the value, if the value was read together with the key. */

@@ -43,7 +43,6 @@ export interface PreviewInputs extends RecoveryPointInputs {
   readonly timeoutMs: number;
 }
 
-/** The data that the restore would replace. */
 export interface CurrentData {
   readonly kind: 'cluster' | 'database';
   /** The cluster name, or the path of the database. */

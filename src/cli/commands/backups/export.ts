@@ -13,10 +13,10 @@ import { printNote } from '../../output/terminal.ts';
 import { settingsForFile, withCatalog } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { nullable } from '../../../util/values.ts';
+import { rerunWithSource } from '../../rerun.ts';
 
 const STDOUT = '-';
-/** Other tools restore what this command exports, so the backup must have a trusted signature. */ import { rerunWithSource } from '../../rerun.ts';
-
+/** Other tools restore what this command exports, so the backup must have a trusted signature. */
 const CATALOG_OPTIONS = { signed: true, notesUnreachable: true };
 
 const FLAGS = [

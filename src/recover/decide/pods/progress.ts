@@ -1,12 +1,10 @@
-/** Compares the journal of a StatefulSet with what its volumes have now, and orders the steps that are left. */
+/** Compares the journal of a StatefulSet with its volumes, which anyone may have changed since, and orders the steps that are left. */
 import { parseFingerprint } from '../../../format/history-comparison.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
 import { pushAll } from '../../../util/values.ts';
 import type { PodRebuildStepName, PodStopName, PodUndoStepName } from '../types.ts';
 import type { HistoryMark, PastPodRun, PodFacts, SetResume, SetShape, SetUndo, Volume, VolumeBefore } from './types.ts';
 import { diskOf, hasWrites, needsNewPvc } from './volumes.ts';
-
-// Compares the journal of a StatefulSet with what its volumes have now. Anyone may have changed them since the last run.
 
 /**
  * `new`: the data that the run has built. `old`: the data that it found. `advanced`: that data, with later raft entries.
@@ -77,7 +75,6 @@ export function hasChangedSettings({ paused, retention }: Pick<PastPodRun, 'paus
   return paused.length > 0 || retention !== undefined;
 }
 
-/** Whether the run has moved the old data of this pod aside, and it is still there. */
 export function hasOldDataAside({ name, moved }: PodFacts, { oldData }: PastPodRun): boolean {
   return moved.some((path) => oldData[name]?.includes(path));
 }

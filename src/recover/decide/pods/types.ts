@@ -7,7 +7,6 @@ export interface VolumeData {
   readonly kind: 'data';
   readonly disk: DataSource;
   readonly fingerprints: readonly string[];
-  /** The members that its database lists. */
   readonly memberIds?: readonly string[];
   /** What the stores say against it: the newest backup has another history, or a recovery has superseded this cluster. */
   readonly objection: 'other-history' | 'superseded' | undefined;

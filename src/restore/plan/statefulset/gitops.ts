@@ -14,7 +14,6 @@ import { and, described, group, or, sequence } from '../../../util/script.ts';
 
 export interface GitOps {
   readonly controller: 'Argo CD' | 'Flux';
-  /** The object that is paused. */
   readonly target: { readonly namespace: string; readonly resource: string; readonly name: string };
   readonly pause: readonly Command[];
   readonly resume: readonly string[];

@@ -246,7 +246,6 @@ function secretSources(
   ];
 }
 
-/** Returns the name of the Secret that the plan creates from files on this host. */
 export function restoreSecretName(set: string): string {
   return `${set}-restore`;
 }

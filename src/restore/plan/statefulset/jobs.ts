@@ -28,7 +28,6 @@ export interface JobPlan {
   readonly id: string;
 }
 
-/** Returns the etcd-warden arguments for the restore Job. */
 export function restoreArguments({ input, pods }: JobPlan, { name, dataDir, walDir }: PodMember): readonly string[] {
   const inPod: PlanInput = { ...input, sourceFlags: pods.flags, owner: undefined };
   return [...restoreArgv(inPod, { members: [name], dataDir, walDir, here: true, replace: true }).slice(1), '--platform', 'statefulset'];

@@ -40,8 +40,6 @@ export function planStatefulSet(input: PlanInput, pods: StatefulSetInput): PlanP
   return { members, steps: statefulSetSteps(plan, jobs), jobs };
 }
 
-// Builds the steps of a restore in a StatefulSet. All commands run on a host where kubectl can reach the cluster.
-
 const KUBECTL_HOST = 'a host with kubectl';
 const EXAMPLES = [argoOf('argocd', 'NAME'), fluxOf('helmrelease', 'NAMESPACE', 'NAME')];
 

@@ -2,7 +2,6 @@ import type { Container, ObjectMeta, PodSpec } from '../../../kubernetes/objects
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import type { PodVolumeMount, EtcdPod, EtcdStatefulSet } from '../../../platform/statefulset/read.ts';
 
-/** A member, and the pod that runs it. */
 export interface PodMember {
   readonly name: string;
   readonly pod: EtcdPod;
@@ -49,7 +48,6 @@ export interface JobInput {
   readonly filesSecret?: string;
 }
 
-/** The plan input that is specific to a StatefulSet. */
 export interface StatefulSetInput extends JobInput {
   /** A member template with {@link ORDINAL} as its pod ordinal. Undefined if the member names are irregular. */
   readonly pattern: PodMember | undefined;
