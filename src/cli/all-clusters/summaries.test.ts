@@ -20,7 +20,7 @@ import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts
 import { silentLogger } from '../../telemetry/logger.ts';
 import { HOUR_MS } from '../../util/units.ts';
 import { doctorRunText, doctorSummaryOf } from '../doctor/text.ts';
-import { listSummaryOf } from '../list/summary.ts';
+import { listSummaryOf } from '../commands/backups/list.ts';
 import { BACKUP_COLUMNS, catalogNotes } from '../output/backups.ts';
 import { table } from '../output/table.ts';
 import { render, type Text } from '../output/text.ts';
