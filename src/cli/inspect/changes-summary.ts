@@ -12,7 +12,7 @@ import type { CommandResult } from '../command.ts';
 import type { ChangesInvocation } from './flags.ts';
 import { writersResult } from './origins.ts';
 import { isoTime, type ChangeLogSelection, type ChangeQuery, withChangeLog } from './change-log.ts';
-import { type SummaryOptions, summaryOptions } from './summary-options.ts';
+import { type SummaryOptions, summaryOptions } from './shared.ts';
 
 export async function changesSummary(invocation: ChangesInvocation, wanted: ChangeQuery): Promise<CommandResult> {
   const { context, output, loaded } = invocation;

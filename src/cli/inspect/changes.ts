@@ -12,8 +12,7 @@ import { nullable } from '../../util/values.ts';
 import type { ChangesInvocation } from './flags.ts';
 import { targetOf } from './objects.ts';
 import { isoTime, sinceOption, withChangeLog } from './change-log.ts';
-import { keyJson, leaseJson } from './shared.ts';
-import { requireSummary } from './summary-options.ts';
+import { keyJson, leaseJson, requireSummary } from './shared.ts';
 
 const PREVIEW_CHARACTERS = 60;
 

@@ -13,8 +13,7 @@ import type { CommandResult } from '../command.ts';
 import type { KeysInvocation } from './flags.ts';
 import { inspect } from './recovery-point.ts';
 import { resolveRanges, targetOf } from './objects.ts';
-import { keyJson, leaseJson, type InspectedSnapshot, snapshotJson } from './shared.ts';
-import { requireSummary, summaryOptions } from './summary-options.ts';
+import { keyJson, leaseJson, requireSummary, snapshotJson, summaryOptions, type InspectedSnapshot } from './shared.ts';
 
 interface KeyQuery {
   readonly prefix: Buffer;

@@ -19,8 +19,7 @@ import { chosenCluster } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { namesBuiltInKind, resolveRanges, type Target } from './objects.ts';
 import { writersResult } from './origins.ts';
-import { keyJson } from './shared.ts';
-import type { SummaryOptions } from './summary-options.ts';
+import { keyJson, type SummaryOptions } from './shared.ts';
 
 /** A user is waiting for the result. On larger clusters, whatever cannot be read in time is estimated. */
 const LIMITS: LiveLimits = { maxBytes: Infinity, maxMs: 60_000, prefixes: 5_000, estimateMs: 20_000 };

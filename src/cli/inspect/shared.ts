@@ -1,4 +1,4 @@
-/** What the commands that inspect a snapshot share: they open it with its keys, format keys, and report a missing one. */
+/** What the commands that inspect a snapshot share: they open it with its keys, format keys, report a missing one, and summarize. */
 import { isUtf8 } from 'node:buffer';
 import { loadIdentities } from '../../archive/age/age.ts';
 import type { Catalog } from '../../catalog/types.ts';
@@ -15,10 +15,11 @@ import type { Store } from '../../store/types.ts';
 import { command } from '../../util/quote.ts';
 import { nullable } from '../../util/values.ts';
 import type { CommandResult } from '../command.ts';
+import { firstGiven, numberOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
-import type { KeyInvocation } from './flags.ts';
+import type { ChangesInvocation, KeyInvocation } from './flags.ts';
 
 /** The argument that selects the running cluster instead of a backup. */
 export const LIVE = 'live';
@@ -195,4 +196,28 @@ export async function notFound(
           ? `there are keys with this prefix: \`${command('etcd-warden', 'keys', snapshot.name, key.toString())}\` lists them`
           : `similar keys: ${similar.map(displayKey).join(', ')}`,
   });
+}
+
+// Parses the flags of `keys --summary` and `changes --summary`.
+
+const DEFAULT_DEPTH = 3;
+
+export interface SummaryOptions {
+  readonly limit: number;
+  readonly depth: number;
+  readonly separator: string;
+}
+
+export function summaryOptions(invocation: Pick<ChangesInvocation, 'options'>): SummaryOptions {
+  const limit = numberOption(invocation, 'limit', 1) ?? Infinity;
+  const depth = numberOption(invocation, 'depth', 0) ?? DEFAULT_DEPTH;
+  const separator = invocation.options.separator ?? '/';
+  if (separator === '') throw usageError('--separator must not be empty');
+  return { limit, depth, separator };
+}
+
+/** @throws WardenError `usage` if a flag is given that applies only to a summary */
+export function requireSummary({ options }: Pick<ChangesInvocation, 'options'>, more: readonly 'limit'[] = []): void {
+  const misplaced = firstGiven(options, ['depth', 'separator', ...more]);
+  if (misplaced !== undefined) throw usageError(`${misplaced} also needs --summary`, 'add --summary');
 }
