@@ -3,6 +3,7 @@ import { settingsOf } from '../catalog/signing.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { hostFileNoteOf } from '../config/load/default-file.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
+import { withFailedListing } from '../store/failed-listing.ts';
 import { count } from '../util/words.ts';
 import { closest, didYouMean } from '../util/suggestions.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -214,4 +215,20 @@ export function requiredStores(stores: readonly string[]): readonly string[] {
     'no store was specified',
     'add --to or --from with a path such as /var/backups/etcd, s3://bucket/prefix, gs://bucket/prefix or azure://container/prefix, or use a configuration file with --config',
   );
+}
+
+/** With `--from`, only the stores that it names are read. */
+export async function withChangeStores<Result>(
+  { loaded, context }: Pick<Invocation, 'loaded' | 'context'>,
+  { stores, settings, catalog }: Pick<BackupSource, 'stores' | 'settings'> & { readonly catalog?: Pick<Catalog, 'unreachable'> },
+  work: (stores: readonly Store[]) => Promise<Result>,
+): Promise<Result> {
+  const known = stores.map(({ name }) => name);
+  const others = loaded.selected.from.length > 0 ? [] : (settings?.changes.stores ?? []).filter((name) => !known.includes(name));
+  const listed = stores.map((store) => {
+    const failure = catalog?.unreachable.find(({ store: name }) => name === store.name);
+    return failure === undefined ? store : withFailedListing(store, failure.error);
+  });
+  if (others.length === 0) return work(listed);
+  return withStores(loaded.config, others, context.logger, (more) => work([...listed, ...more]));
 }

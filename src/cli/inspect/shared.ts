@@ -17,8 +17,7 @@ import { nullable } from '../../util/values.ts';
 import type { CommandResult } from '../command.ts';
 import { firstGiven, numberOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
-import { withChangeStores } from '../restore/change-stores.ts';
-import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
+import { settingsForFile, storesNamed, withCatalog, withChangeStores } from '../selection.ts';
 import type { ChangesInvocation, KeyInvocation } from './flags.ts';
 
 /** The argument that selects the running cluster instead of a backup. */

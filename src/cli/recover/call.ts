@@ -23,10 +23,9 @@ import { confirm, terminalInput } from '../output/prompt.ts';
 import { briefStepsText, stepsText } from '../output/steps.ts';
 import { fields, labelled, render, type Text, unwrapped, verbatim } from '../output/text.ts';
 import { rerunWithSource } from '../rerun.ts';
-import { withChangeStores } from '../restore/change-stores.ts';
 import type { RestoreInvocation } from '../restore/flags.ts';
 import { narrow } from '../restore/plan-text.ts';
-import { hasStores, settingsForFile, storesNamed, withCatalog } from '../selection.ts';
+import { hasStores, settingsForFile, storesNamed, withCatalog, withChangeStores } from '../selection.ts';
 import type { RecoverInvocation } from './flags.ts';
 
 export interface Call extends HostRun {

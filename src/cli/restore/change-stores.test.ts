@@ -3,7 +3,7 @@ import { clusterConfig, daemonConfig, recordingLogger } from '../../../test/supp
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { readStoredChanges } from '../../changes/segments/segments.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
-import { withChangeStores } from './change-stores.ts';
+import { withChangeStores } from '../selection.ts';
 
 test('reading the change log does not wait again for a store that could not be listed', async () => {
   const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];

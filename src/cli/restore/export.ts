@@ -17,11 +17,10 @@ import type { Flags } from '../options.ts';
 import { etcdFor, lossPolicyOf, salvageOf } from './options.ts';
 import { printNote } from '../output/terminal.ts';
 import { rerunWithSource } from '../rerun.ts';
-import { type BackupSource, settingsForFile, withCatalog } from '../selection.ts';
+import { settingsForFile, withCatalog, withChangeStores, type BackupSource } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { backupsOnDemand } from './base-backups.ts';
-import { withChangeStores } from './change-stores.ts';
 import { selectorFor, type RecoveryPointSelector } from './recovery-point-selector.ts';
 
 type Save = (expectedBytes: number, work: (sink: ExportSink) => Promise<ExportResult>, assurance?: string) => Promise<CommandResult>;
