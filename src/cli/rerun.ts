@@ -2,8 +2,7 @@
 import { completeCommand } from '../suggest/complete.ts';
 import { camelCase } from '../config/options/flags.ts';
 import { command } from '../util/quote.ts';
-import type { Invocation } from './command.ts';
-import type { Flag, Flags } from './options.ts';
+import type { Flag, Flags, Invocation } from './command.ts';
 
 const SOURCE_FLAGS = ['--latest', '--at', '--revision'];
 /** etcdutl's names for the member. They may contradict another --initial-cluster. */

@@ -9,7 +9,7 @@ import { REGISTRY } from '../../kubernetes/resources.ts';
 import { completeCommand } from '../../suggest/complete.ts';
 import { listText, shortList } from '../../util/words.ts';
 import { command, optionalFlag } from '../../util/quote.ts';
-import { flagOf } from '../options.ts';
+import { flagOf } from '../command.ts';
 import { clusterSettings, settingsForFile } from '../selection.ts';
 import type { GetInvocation } from './flags.ts';
 import { selectionFlags } from './objects.ts';

@@ -3,11 +3,10 @@ import { findAcceptedBackup, findBackup, laterInMinuteNote } from '../../catalog
 import { isFileReference } from '../../inspect/open.ts';
 import { namesBackupId } from '../../restore/choose-backup.ts';
 import { command } from '../../util/quote.ts';
-import { revisionOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { repeatCommand, rerunWithSource } from '../rerun.ts';
 import { selectorFor, type RecoveryPointSelector } from '../restore/recovery-point-selector.ts';
-import type { CommandResult } from '../command.ts';
+import { revisionOption, type CommandResult } from '../command.ts';
 import { checksSignatures, type InspectedSnapshot, type Sources, withSnapshot, withSources } from './shared.ts';
 import type { GetInvocation, KeyInvocation } from './flags.ts';
 

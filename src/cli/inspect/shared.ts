@@ -14,8 +14,7 @@ import type { KeyDirectory, KeyEntry, OpenedSnapshot } from '../../inspect/types
 import type { Store } from '../../store/types.ts';
 import { command } from '../../util/quote.ts';
 import { nullable } from '../../util/values.ts';
-import type { CommandResult } from '../command.ts';
-import { firstGiven, numberOption } from '../options.ts';
+import { firstGiven, numberOption, type CommandResult } from '../command.ts';
 import { printNote } from '../output/terminal.ts';
 import { settingsForFile, storesNamed, withCatalog, withChangeStores } from '../selection.ts';
 import type { ChangesInvocation, KeyInvocation } from './flags.ts';

@@ -15,7 +15,7 @@ import { loadProtectedConfig } from '../../installed/inherit-protection.ts';
 import { choosePreference } from '../../installed/preferred-access.ts';
 import { plural } from '../../util/words.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
-import { flagOf } from '../options.ts';
+import { flagOf } from '../command.ts';
 import { printNote } from '../output/terminal.ts';
 import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
 

@@ -1,8 +1,7 @@
 /** Calls the implementation of a command. */
 import { WardenError } from '../../errors.ts';
-import type { CommandResult, Invocation, NamedCommand } from '../command.ts';
+import type { CommandResult, Flags, Invocation, NamedCommand } from '../command.ts';
 import { COMMANDS } from '../commands.ts';
-import type { Flags } from '../options.ts';
 import type { CommandConfig } from './configure.ts';
 import type { Reporter } from './reporter.ts';
 import type { CommandRequest } from './request.ts';

@@ -1,9 +1,8 @@
 /** Lets the operator choose the zone of the times on the command line: at a prompt, or from two printed commands. */
 import { type Readings, readingsOf } from '../../catalog/find.ts';
 import { WardenError } from '../../errors.ts';
-import type { Invocation } from '../command.ts';
+import type { Flags, Invocation } from '../command.ts';
 import { isBackupArgument } from './request.ts';
-import type { Flags } from '../options.ts';
 import { repeatCommand } from '../rerun.ts';
 
 /** @throws WardenError `time-zone-missing` if nobody can be prompted */

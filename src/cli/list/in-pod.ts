@@ -2,8 +2,7 @@
 import { usageError } from '../../errors.ts';
 import { parseReference, type WorkloadReference } from '../../platform/statefulset/workload.ts';
 import { listInPod } from '../../recover/list-in-pod.ts';
-import type { CommandResult, Invocation } from '../command.ts';
-import { flagOf } from '../options.ts';
+import { flagOf, type CommandResult, type Invocation } from '../command.ts';
 import { printNote } from '../output/terminal.ts';
 import { render, verbatim } from '../output/text.ts';
 import type { LIST_FLAGS } from './flags.ts';

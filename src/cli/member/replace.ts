@@ -11,7 +11,6 @@ import { openReplace, type ReplacePreview, type ReplaceRequest, type ReplaceTask
 import type { StepDone } from '../../member/procedure.ts';
 import type { ReplaceOutcome } from '../../member/replace/actions.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
-import { choiceOption, durationOption, firstGiven } from '../options.ts';
 import { lostText, showBeforeActing } from '../output/loss.ts';
 import { confirm } from '../output/prompt.ts';
 import { pick } from '../output/json.ts';
@@ -20,7 +19,7 @@ import { stepsText } from '../output/steps.ts';
 import { render, type Text, verbatim } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult } from '../command.ts';
+import { choiceOption, durationOption, firstGiven, type CommandResult } from '../command.ts';
 import type { MemberInvocation } from './flags.ts';
 import { gatesJson, gatesText } from './members.ts';
 import { clusterText } from '../../util/names.ts';

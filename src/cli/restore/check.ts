@@ -12,12 +12,11 @@ import { checkQuotas } from '../../restore/check/quota.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { compareNames, pushAll } from '../../util/values.ts';
 import { plural } from '../../util/words.ts';
-import { durationOption } from '../options.ts';
 import { pick } from '../output/json.ts';
 import { type Column, table } from '../output/table.ts';
 import { labelled } from '../output/text.ts';
 import { chosenCluster, withCatalog } from '../selection.ts';
-import type { CommandResult } from '../command.ts';
+import { durationOption, type CommandResult } from '../command.ts';
 import type { RestoredCheck, RestoredMember } from '../../restore/check/types.ts';
 import type { RestoreInvocation } from './flags.ts';
 

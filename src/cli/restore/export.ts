@@ -13,12 +13,11 @@ import { chooseRecoveryPoint } from '../../restore/changes/recovery-point-choice
 import { DEFAULT_REVISION_BUMP } from '../../restore/build/database/revision-bump.ts';
 import { hasUncheckedValues, type LossPolicy, reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import { ERRORS } from '../../errors.ts';
-import type { Flags } from '../options.ts';
 import { etcdFor, lossPolicyOf, salvageOf } from './options.ts';
 import { printNote } from '../output/terminal.ts';
 import { rerunWithSource } from '../rerun.ts';
 import { settingsForFile, withCatalog, withChangeStores, type BackupSource } from '../selection.ts';
-import type { CommandResult } from '../command.ts';
+import type { CommandResult, Flags } from '../command.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { backupsOnDemand } from './base-backups.ts';
 import { selectorFor, type RecoveryPointSelector } from './recovery-point-selector.ts';

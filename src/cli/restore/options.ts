@@ -11,7 +11,7 @@ import type { DataDirOptions, LogApplier } from '../../restore/from-member/data-
 import type { LossPolicy } from '../../restore/from-member/reconstruction.ts';
 import { ANY_ETCD } from '../../restore/from-member/survivor.ts';
 import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
-import { choiceOption, firstGiven, flagOf, type Flags, numberOption, revisionOption } from '../options.ts';
+import { choiceOption, firstGiven, flagOf, type Flags, numberOption, revisionOption } from '../command.ts';
 import { repeatFlags } from '../rerun.ts';
 import { RESTORE_FLAGS, type RestoreInvocation } from './flags.ts';
 

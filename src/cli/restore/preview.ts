@@ -10,13 +10,12 @@ import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { NewerRestorePoint } from '../../restore/preview/newer-restore-points.ts';
 import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/preview.ts';
 import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects } from '../../restore/preview/compare.ts';
-import { durationOption, numberOption } from '../options.ts';
 import { hintLine, indented, render, type Text, verbatim } from '../output/text.ts';
 import { type Column, table } from '../output/table.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { givenFlags } from '../../suggest/given-flags.ts';
 import { narrow } from './plan-text.ts';
-import type { Invocation } from '../command.ts';
+import { durationOption, numberOption, type Invocation } from '../command.ts';
 import { nullable } from '../../util/values.ts';
 
 /** `names` shows all groups with object names. `summary` shows the largest groups, for a plan. `brief` shows fewer, for one screen. */

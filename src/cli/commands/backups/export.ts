@@ -8,10 +8,9 @@ import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
 import { ACCEPT_MISSING_WRITES, ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE } from '../../flags.ts';
-import { firstGiven, revisionOption } from '../../options.ts';
 import { printNote } from '../../output/terminal.ts';
 import { settingsForFile, withCatalog } from '../../selection.ts';
-import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
+import { defineCommand, firstGiven, revisionOption, type CommandResult, type Invocation } from '../../command.ts';
 import { nullable } from '../../../util/values.ts';
 import { rerunWithSource } from '../../rerun.ts';
 

@@ -26,10 +26,9 @@ import { table } from '../../output/table.ts';
 import { labelled, type Text } from '../../output/text.ts';
 import { changeLogNotes, windowText } from '../../output/recovery-window.ts';
 import { withCatalog } from '../../selection.ts';
-import { defineCommand, type ClusterSummary } from '../../command.ts';
+import { defineCommand, firstGiven, type ClusterSummary, type ParsedFlags } from '../../command.ts';
 import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 import { LIST_FLAGS } from '../../list/flags.ts';
-import { firstGiven, type ParsedFlags } from '../../options.ts';
 
 /**
  * Reports that a cluster has no backups, and names the other clusters in the stores. A backup taken without a

@@ -11,12 +11,11 @@ import type { Store } from '../../../store/types.ts';
 import type { ChangeLogLine } from '../../../verify/verify-change-log.ts';
 import type { VerifiedFile } from '../../../verify/verify-file.ts';
 import type { VerifyLine } from '../../../verify/verify.ts';
-import { choiceOption, firstGiven } from '../../options.ts';
 import { hintLine, labelled, type Text } from '../../output/text.ts';
 import { legendOf } from '../../output/backups.ts';
 import { type Column, table } from '../../output/table.ts';
 import { settingsForFile, storesNamed, withBackups } from '../../selection.ts';
-import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
+import { choiceOption, defineCommand, firstGiven, type CommandResult, type Invocation } from '../../command.ts';
 import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 import { isArchivedOn } from '../../../catalog/copies.ts';
 

@@ -1,6 +1,5 @@
 import { usageError } from '../../../errors.ts';
-import { defineCommand } from '../../command.ts';
-import { flagOf } from '../../options.ts';
+import { defineCommand, flagOf } from '../../command.ts';
 import { MEMBER_FLAGS, type MemberInvocation } from '../../member/flags.ts';
 
 const ACTIONS = ['list', 'add', 'remove', 'promote', 'replace', 'restart'];

@@ -1,6 +1,5 @@
 import { usageError } from '../../../errors.ts';
-import { defineCommand } from '../../command.ts';
-import { firstGiven } from '../../options.ts';
+import { defineCommand, firstGiven } from '../../command.ts';
 import { RESTORE_FLAGS } from '../../restore/flags.ts';
 
 /** `--check` restores nothing. Of the command's own flags, it reads only those that find the record, the timeout, and what it accepts. */

@@ -5,7 +5,7 @@ import type { ExportRequest } from '../../../recover/statefulset/export.ts';
 import type { HelperSettings } from '../../../recover/statefulset/helpers.ts';
 import type { FoundSet, SessionRequest } from '../../../recover/statefulset/session.ts';
 import { parseOwner } from '../../../restore/build/directory/location.ts';
-import { durationOption, firstGiven } from '../../options.ts';
+import { durationOption, firstGiven } from '../../command.ts';
 import { printNote } from '../../output/terminal.ts';
 import { parseRestoreOptions } from '../../restore/options.ts';
 import { readPortableSource } from '../../../restore/flows/portable-source.ts';
