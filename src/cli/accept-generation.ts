@@ -1,10 +1,15 @@
-/** The part of `accept-cluster` for a cluster that another tool has restored or rebuilt, and how an accepted history is recorded. */
+/** Implements `accept-cluster`: for a cluster that another tool has restored or rebuilt, and after a recovery. */
+import { acceptSize } from '../backup/succession/in-etcd.ts';
 import { writeGenerationFact } from '../catalog/facts.ts';
 import { isAccepted } from '../catalog/generations/states.ts';
 import type { Generation } from '../catalog/generations/types.ts';
 import { unlistedText } from '../catalog/load.ts';
 import { signedFactContext } from '../catalog/signing.ts';
 import type { ClusterConfig } from '../config/types.ts';
+import { refused, usageError } from '../errors.ts';
+import { accessOf } from '../etcd/client/access.ts';
+import { probeCluster } from '../etcd/cluster/probe.ts';
+import { hex } from '../etcd/ids.ts';
 import {
   type AcceptancePlan,
   areBackupsAccepted,
@@ -13,14 +18,17 @@ import {
   readLossOfFlag,
   withGenerationToAccept,
 } from '../restore/accept-generation.ts';
+import { planChoice, probeIfRunning, recordChoice } from '../restore/accept-recovery.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
+import { withStores } from '../store/stores.ts';
+import { count } from '../util/words.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { factResult } from './facts.ts';
-import type { PREVIEW_ACCEPTANCE, REASON } from './flags.ts';
+import type { CLUSTER_ID, PREVIEW_ACCEPTANCE, REASON } from './flags.ts';
 import { lostText, showBeforeActing } from './output/loss.ts';
 import { printNote } from './output/terminal.ts';
 import { labelled, type Text } from './output/text.ts';
-import { withCatalog } from './selection.ts';
+import { resolveCluster, withCatalog } from './selection.ts';
 
 const FIRST_BACKUP = 'its next backup starts a new generation, so take one now';
 
@@ -93,7 +101,7 @@ function nameOf({ id, clusterId, firstId }: Generation): string {
  * Does not prompt: the command itself is the operator's decision, and it removes no data.
  * @param record writes the fact, and returns the result with these fields
  */
-export async function acceptWith(
+async function acceptWith(
   invocation: Invocation<[typeof PREVIEW_ACCEPTANCE]>,
   json: { readonly loss: LossAccount } & Readonly<Record<string, unknown>>,
   record: (json: object) => Promise<CommandResult>,
@@ -103,4 +111,50 @@ export async function acceptWith(
     return { json: { ...json, accepted: false, dryRun: true, stores: [] }, text: [screen, 'dry run: nothing was changed'] };
   if (!invocation.json) showBeforeActing(invocation, screen, json.loss);
   return record(json);
+}
+
+// The parts of `accept-cluster` that follow a recovery: the choice between two clusters, and the size of the new one.
+
+export async function acceptVoters({ context }: Invocation, settings: ClusterConfig, given: string): Promise<CommandResult> {
+  const { signal, logger } = context;
+  if (!/^\d+$/.test(given))
+    throw usageError(`--voters ${JSON.stringify(given)} is not a number`, 'give the number of voters that the cluster has');
+  const view = await probeCluster(accessOf(settings), { signal, logger });
+  const { voters } = view;
+  if (voters !== Number(given))
+    throw refused(`--voters is ${given}, but the member list has ${voters}`, `to accept the present size, give --voters ${voters}`);
+  await acceptSize(accessOf(settings), view, { keyPrefix: settings.keyPrefix, signal });
+  const clusterId = hex(view.clusterId);
+  return {
+    json: { cluster: settings.name, lineage: null, clusterId, accepted: true, voters, stores: [] },
+    text: `cluster ${clusterId} is accepted with ${count(voters, 'voter')}`,
+  };
+}
+
+/** @returns undefined if there is nothing to choose */
+export async function chooseCluster(
+  invocation: Invocation<[typeof CLUSTER_ID, typeof REASON, typeof PREVIEW_ACCEPTANCE]>,
+  settings: ClusterConfig,
+): Promise<CommandResult | undefined> {
+  const { loaded, context } = invocation;
+  const { clusterId, reason } = invocation.options;
+  const access = accessOf(settings);
+  const view = await probeIfRunning(access, context);
+  if (view === undefined && clusterId === undefined) return undefined;
+  const names = loaded.selected.from.length > 0 ? loaded.selected.from : settings.backup.stores;
+  return withStores(loaded.config, names, context.logger, async (stores) => {
+    const cluster = stores.length === 0 ? settings.name : await resolveCluster(invocation, stores).catch(() => settings.name);
+    const request = { settings, access, view, stores, cluster, clusterId, reason };
+    const choice = await planChoice(request, context);
+    if (choice === undefined) return undefined;
+
+    const { winner, superseded, loss } = choice;
+    return acceptWith(invocation, { cluster, lineage: null, clusterId: winner, accepted: true, superseded, loss }, async (json) => {
+      const { storeOutcomes, clusterFailures } = await recordChoice(choice, request, context);
+      const summary = `cluster ${winner} is accepted, and supersedes ${superseded.join(', ')}; \`etcd-warden doctor\` shows the next steps`;
+      const result = factResult(json, summary, storeOutcomes);
+      const failureLines = Array.from(clusterFailures, ([id, { message }]) => `not recorded in cluster ${id}: ${message}`);
+      return { ...result, text: [result.text, failureLines] };
+    });
+  });
 }
