@@ -1,7 +1,8 @@
-/** Tells an operator who looks for backups about deleted ones that a store still keeps. */
+/** Tells an operator who looks for backups about deleted ones that a store still keeps, and about snapshots of other tools. */
 import { findHiddenBackups, type HiddenBackups, hiddenText, recoveryCommands, searchHiddenDuring } from '../catalog/hidden-backups.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
+import { findForeignSnapshotsHint } from '../inspect/foreign-snapshots.ts';
 import type { Store } from '../store/types.ts';
 import type { Invocation } from './command.ts';
 import { printNote } from './output/terminal.ts';
@@ -40,4 +41,16 @@ function recoveryHint(hidden: HiddenBackups): string {
   return `to restore it, run ${recoveryCommands(hidden)
     .map((line) => `\`${line}\``)
     .join(', then ')}`;
+}
+
+export async function noteForeignSnapshots({ context, output }: Invocation, stores: readonly Store[]): Promise<void> {
+  const hint = await findForeignSnapshotsHint(stores, context.signal);
+  if (hint !== undefined) printNote(output, hint);
+}
+
+/** Replaces the hint of an error that says that there are no backups. Returns other errors unchanged. */
+export async function withForeignHint(error: unknown, { context }: Invocation, stores: readonly Store[]): Promise<unknown> {
+  if (!(error instanceof WardenError) || error.code !== 'nothing-found') return error;
+  const hint = await findForeignSnapshotsHint(stores, context.signal);
+  return hint === undefined ? error : new WardenError(error.code, error.message, { hint });
 }

@@ -98,7 +98,7 @@ export async function withCatalog(
       : await load();
     if (notesUnreachable) for (const each of catalog.unreachable) printNote(invocation.output, unlistedText(each));
     await noteInheritedTrust(invocation, catalog);
-    if (catalog.backups.length === 0) await (await import('./foreign-snapshots.ts')).noteForeignSnapshots(invocation, stores);
+    if (catalog.backups.length === 0) await (await import('./hidden-backups.ts')).noteForeignSnapshots(invocation, stores);
     return work({ ...backupSource, catalog });
   }
   return withBackups(invocation, loadAndWork, { reusesListing });
@@ -172,7 +172,7 @@ export async function resolveCluster(invocation: Invocation, stores: readonly St
   const { loaded, context } = invocation;
   const { resolveClusterToRead } = await import('../catalog/load.ts');
   return resolveClusterToRead(loaded.config, loaded.selected.cluster, stores, context.signal).catch(async (error: unknown) => {
-    const [{ withHiddenHint }, { withForeignHint }] = await Promise.all([import('./hidden-backups.ts'), import('./foreign-snapshots.ts')]);
+    const [{ withHiddenHint }, { withForeignHint }] = await Promise.all([import('./hidden-backups.ts'), import('./hidden-backups.ts')]);
     throw await withHiddenHint(await withForeignHint(error, invocation, stores), invocation, stores);
   });
 }
