@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Fault } from '../../doctor/assessment/faults.ts';
+import type { Fault } from '../../doctor/assessment/assess.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { render } from '../output/text.ts';
 import { findingsJson, findingsText } from './findings-text.ts';

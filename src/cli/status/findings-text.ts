@@ -1,5 +1,5 @@
 /** Prints the findings of `status`. */
-import type { Fault } from '../../doctor/assessment/faults.ts';
+import type { Fault } from '../../doctor/assessment/assess.ts';
 import type { Finding } from '../../doctor/types.ts';
 import type { Step } from '../../step.ts';
 import { FINDINGS, findingTextOf, type FindingCode } from '../../telemetry/findings/findings.ts';

@@ -1,8 +1,7 @@
 /** Assembles the text and the JSON of `status` from its parts. */
 import { promisedWindow } from '../../changes/store-bases.ts';
-import { type Assessment, hasCaveat } from '../../doctor/assessment/assess.ts';
+import { hasCaveat, type Assessment, type Fault } from '../../doctor/assessment/assess.ts';
 import { idleDirectoriesOf } from '../../doctor/assessment/backups.ts';
-import type { Fault } from '../../doctor/assessment/faults.ts';
 import { replicationFaultsOf } from '../../doctor/members/evaluate.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { WardenError } from '../../errors.ts';

@@ -1,9 +1,8 @@
 /** Implements `status`, for one cluster and for the overview of all clusters. */
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { JobContext } from '../../context.ts';
-import { assessCluster, type Assessment } from '../../doctor/assessment/assess.ts';
+import { assessCluster, backupFaults, clusterFaults, type Assessment, type Fault } from '../../doctor/assessment/assess.ts';
 import { idleDirectoriesOf } from '../../doctor/assessment/backups.ts';
-import { backupFaults, clusterFaults, type Fault } from '../../doctor/assessment/faults.ts';
 import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
 import { verdictOf, worst } from '../../doctor/report.ts';
 import { WardenError } from '../../errors.ts';

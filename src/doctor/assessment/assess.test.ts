@@ -4,10 +4,9 @@ import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { type BackupInventory, inventoryOf } from '../../backup/inventory/inventory.ts';
 import { readCatalog } from '../../catalog/load.ts';
-import { assessCluster } from './assess.ts';
+import { assessCluster, backupFaults } from './assess.ts';
 import { listedFactsOf } from './backups.ts';
 import type { BackupTaker } from './facts.ts';
-import { backupFaults } from './faults.ts';
 import { WardenError } from '../../errors.ts';
 import type { Manifest } from '../../format/types.ts';
 
