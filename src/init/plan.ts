@@ -7,7 +7,9 @@ import { storeWordsOf } from '../config/load/store-selection.ts';
 import { OPTIONS } from '../config/options/table.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
+import { drillBytesOf } from '../data-dir/drill-directory.ts';
 import { withDiskTimeout } from '../disk/disk-timeout.ts';
+import { readNearestFreeBytes } from '../disk/free-space.ts';
 import { refuseSpecialFile } from '../disk/special-file.ts';
 import { refused, usageError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
@@ -15,14 +17,15 @@ import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { isSameFile } from '../platform/instances/files.ts';
 import { findInServicePath, isScript, type UnitBinary } from '../platform/instances/units.ts';
+import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { probeIsExposedBeforeUse, readableShareError } from '../store/local/network-share.ts';
-import { orUndefined, pushAll } from '../util/values.ts';
+import { maximum, orUndefined, pushAll } from '../util/values.ts';
 import { borrowNetworkVariables } from '../util/net/proxy.ts';
 import { formatHistory } from '../util/units.ts';
+import { addRetention } from './add-retention.ts';
 import { agreeOnCluster, clusterNamesIn, optionsIn, recordOf } from './config-text.ts';
-import { requireResponsiveDisk } from './directories.ts';
-import { addDiskSettings } from './disk-settings.ts';
-import { type Draft, type ExistingFile, readDraft } from './draft.ts';
+import { requireResponsiveDisk, resolveLinks } from './directories.ts';
+import { readDraft, type Draft, type ExistingFile } from './draft.ts';
 import { addEncryption, checkExistingKey, IDENTITY, type IdentitySource } from './encryption.ts';
 import { planRecord } from './etcd-record.ts';
 import { exists, moveAsideCommandOf, type NewFile, readState } from './files.ts';
@@ -30,7 +33,7 @@ import { chooseEndpoints, chooseEtcd, type ChosenEtcd, type InitRequest } from '
 import { addNetworkAccess, readSavedEnvironment, type ServiceAccess } from './network.ts';
 import { clusterFlagsOf, isEncrypted, readExistingFile, refuseSecondName, shareKeys, shareStores } from './other-clusters.ts';
 import { isExample } from './packaged-files.ts';
-import { earlierChoicesOf } from './retention.ts';
+import { earlierChoicesOf, type EarlierChoices } from './retention.ts';
 import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
 import { findUnnamedBackups } from './stores.ts';
@@ -294,4 +297,60 @@ async function refuseReadableStores({ stores }: Pick<Config, 'stores'>, signal: 
     const isExposed = await withDiskTimeout(store.path, () => probeIsExposedBeforeUse(store.path), { signal });
     if (isExposed) throw readableShareError(store.path, '--encrypt');
   }
+}
+
+// Sets retention and drills so that the daemon stays ready with the disks and keys of this host.
+
+interface HostFacts {
+  readonly view: ClusterView;
+  readonly etcd: ChosenEtcd;
+  readonly identity: IdentitySource | undefined;
+  readonly earlier: EarlierChoices | undefined;
+}
+
+/**
+ * @returns warnings
+ * @throws WardenError `refused` if a store is inside etcd's data directory, or the default retention would remove stored backups
+ */
+async function addDiskSettings(draft: Draft, facts: HostFacts, context: JobContext): Promise<string[]> {
+  const { config } = context;
+  const { dataDir = facts.etcd.dataDir } = config.clusters[draft.cluster]!;
+  const stores = Object.values(config.stores);
+  const paths = stores.flatMap((store) => (store.type === 'local' ? [store.path] : []));
+  const warnings: string[] = [];
+  for (const path of paths)
+    if (dataDir !== undefined && `${await resolveLinks(path)}/`.startsWith(`${await resolveLinks(dataDir)}/`))
+      throw refused(`the store ${path} is inside etcd's data directory ${dataDir}`, 'choose a directory outside it');
+  if (paths.length === stores.length) {
+    warnings.push('unless the store is a network share, the backups are lost with this host: add a bucket (docs/guides/stores.md)');
+    if (facts.view.members.length > 1)
+      warnings.push('only one daemon of a cluster takes backups: to run it on several hosts, give them the same store');
+  }
+  pushAll(warnings, await addRetention(draft, databaseBytesOf(facts.view), facts.earlier, context));
+  pushAll(warnings, await addDrills(draft, config, facts));
+  return warnings;
+}
+
+async function addDrills(draft: Draft, config: Config, { view, etcd, identity, earlier }: HostFacts): Promise<string[]> {
+  const { drill, endpoints, dataDir = etcd.dataDir } = config.clusters[draft.cluster]!;
+  const [schedule, sharedDisk] = [draft.option('drill.schedule'), draft.option('drill.sharedDisk')];
+  const scratch = drill.folder ?? config.stateDir;
+  const lacksKey = identity === 'elsewhere';
+  const lacksSpace = ((await readNearestFreeBytes(scratch)) ?? Infinity) < drillBytesOf(2 * databaseBytesOf(view));
+  const hasObstacle = lacksKey || lacksSpace;
+  const turnsOff = earlier === undefined ? hasObstacle : !earlier.hasDrills;
+  if (turnsOff && !draft.decides('drill.schedule')) {
+    const obstacle = lacksKey ? 'this host has no age identity' : `${scratch} has too little free space`;
+    draft.set(schedule, 'off', obstacle);
+    return hasObstacle
+      ? [`restore drills are off, because ${obstacle}: run \`etcd-warden drill\` on another host (docs/guides/report.md)`]
+      : [];
+  }
+  if (!draft.decides('drill.sharedDisk') && (await findDataDirOnSameDevice(scratch, dataDir, { endpoints })) !== undefined)
+    draft.set(sharedDisk, true, "the weekly drill runs on etcd's disk; if this host has another one, set drill.folder instead");
+  return [];
+}
+
+function databaseBytesOf({ members }: ClusterView): number {
+  return maximum([0, ...members.map(({ status }) => status?.dbSize ?? 0)]);
 }
