@@ -19,9 +19,8 @@ import { withStores } from '../store/stores.ts';
 import { pushAll } from '../util/values.ts';
 import { checkExistingKey, IDENTITY } from './encryption.ts';
 import { createFile } from './files.ts';
-import { giveToService, isClosedToRoot } from './handover.ts';
+import { asServiceUser, giveToService, isClosedToRoot, readServiceUser, USER } from './handover.ts';
 import type { InitContext, InitPlan } from './plan.ts';
-import { asServiceUser, readServiceUser, USER } from './service-user.ts';
 import { requireWorkingStores, withoutState } from './stores.ts';
 
 export interface InitResult {

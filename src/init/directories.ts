@@ -12,8 +12,7 @@ import { TEMPORARY_DIRECTORY } from '../store/keys.ts';
 import { CLUSTER_TEMPORARY_DIRECTORY } from '../store/local/temporary-directory.ts';
 import { isDenied } from '../util/permission.ts';
 import { command } from '../util/quote.ts';
-import { isClosedToRoot } from './handover.ts';
-import { ADD_USER, readServiceUser, USER } from './service-user.ts';
+import { ADD_USER, isClosedToRoot, readServiceUser, USER } from './handover.ts';
 import type { UsedPath } from './units.ts';
 
 /** systemd gives these directories to the service user at each start. */

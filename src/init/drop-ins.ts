@@ -15,7 +15,7 @@ import { readUsedPath, resolveLinks } from './directories.ts';
 import type { Draft } from './draft.ts';
 import type { NewFile } from './files.ts';
 import { DAEMON_UNIT, SERVICE_UNITS, UNIT_DIRECTORY } from './installed-service.ts';
-import { readServiceUser } from './service-user.ts';
+import { readServiceUser } from './handover.ts';
 import { canUserEnter, chooseOpening, MOUNTS_UNIT, mountsUnitOf, readMountTimeout, type StoreOpening } from './store-mounts.ts';
 import { credentialsDirectoryOf } from './unit-environment.ts';
 import { CERTIFICATES_UNIT, certificateUnitsOf, dropInOf, escaped, fileOf, type ServiceNeeds, type UsedPath, word } from './units.ts';

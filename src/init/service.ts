@@ -19,7 +19,7 @@ import { listHostFileMounts, listHostFiles } from './store-mounts.ts';
 import { clusterDropInOf, DAEMON_UNIT, dropInPathsOf, SERVICE_UNITS, TIMER_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
 import type { ServiceAccess } from './network.ts';
 import { findBinaryWarnings, readMissingUnits } from './packaged-files.ts';
-import { readServiceUser } from './service-user.ts';
+import { readServiceUser } from './handover.ts';
 import type { StoreAccess } from './store-access.ts';
 import { credentialsDirectoryOf, ENVIRONMENT_FILE } from './unit-environment.ts';
 import { CERTIFICATES_UNIT, certificateUnitsOf, environmentFileOf, fileOf, type ServiceNeeds, type UsedPath } from './units.ts';

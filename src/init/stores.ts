@@ -16,8 +16,7 @@ import { type STEPS, testStores } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import { command } from '../util/quote.ts';
-import { deniedError, isClosedToRoot } from './handover.ts';
-import { ADD_USER, asServiceUser, readServiceUser, USER } from './service-user.ts';
+import { ADD_USER, asServiceUser, deniedError, isClosedToRoot, readServiceUser, USER } from './handover.ts';
 
 /**
  * @returns warnings
