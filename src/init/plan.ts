@@ -22,7 +22,7 @@ import { probeIsExposedBeforeUse, readableShareError } from '../store/local/netw
 import { maximum, orUndefined, pushAll } from '../util/values.ts';
 import { borrowNetworkVariables } from '../util/net/proxy.ts';
 import { formatHistory } from '../util/units.ts';
-import { addRetention } from './add-retention.ts';
+import { addRetention, earlierChoicesOf, type EarlierChoices } from './add-retention.ts';
 import { agreeOnCluster, clusterNamesIn, optionsIn, recordOf } from './config-text.ts';
 import { requireResponsiveDisk, resolveLinks } from './directories.ts';
 import { readDraft, type Draft, type ExistingFile } from './draft.ts';
@@ -33,7 +33,6 @@ import { chooseEndpoints, chooseEtcd, type ChosenEtcd, type InitRequest } from '
 import { addNetworkAccess, readSavedEnvironment, type ServiceAccess } from './network.ts';
 import { clusterFlagsOf, isEncrypted, readExistingFile, refuseSecondName, shareKeys, shareStores } from './other-clusters.ts';
 import { isExample } from './packaged-files.ts';
-import { earlierChoicesOf, type EarlierChoices } from './retention.ts';
 import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
 import { findUnnamedBackups } from './stores.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { RECOMMENDED } from '../retention/recommended.ts';
-import { retentionFor } from './retention.ts';
+import { retentionFor } from './add-retention.ts';
 
 const GIB = 2 ** 30;
 
