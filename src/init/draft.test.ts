@@ -3,11 +3,10 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
 import type { Environment, Flags } from '../config/load/given-values.ts';
-import { readDraft, type Draft } from './draft.ts';
+import { addStoreAccess, readDraft, type Draft } from './draft.ts';
 import { addEncryption } from './encryption.ts';
 import { addNetworkAccess, type ServiceAccess } from './network.ts';
 import type { UnitEnvironment } from './unit-environment.ts';
-import { addStoreAccess } from './store-access.ts';
 import { environmentFileOf } from './units.ts';
 
 const ACCOUNT_KEY = Buffer.alloc(64, 7).toString('base64');

@@ -6,10 +6,9 @@ import { readText } from '../platform/instances/files.ts';
 import { pushAll } from '../util/values.ts';
 import { CA_VARIABLES, lackingNetworkVariablesOf, NETWORK_VARIABLES, pickVariables, type Variables } from '../util/net/proxy.ts';
 import { readUsedPath } from './directories.ts';
-import type { Draft } from './draft.ts';
+import type { Draft, StoreAccess } from './draft.ts';
 import { DAEMON_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
 import { ENVIRONMENT_FILE, proxyWarningsOf, readUnitEnvironment, type UnitEnvironment } from './unit-environment.ts';
-import type { StoreAccess } from './store-access.ts';
 import { isHiddenBySandbox } from './units.ts';
 
 export interface ServiceAccess extends StoreAccess {

@@ -25,7 +25,7 @@ import { formatHistory } from '../util/units.ts';
 import { addRetention, earlierChoicesOf, type EarlierChoices } from './add-retention.ts';
 import { agreeOnCluster, clusterNamesIn, optionsIn, recordOf } from './config-text.ts';
 import { requireResponsiveDisk, resolveLinks } from './directories.ts';
-import { readDraft, type Draft, type ExistingFile } from './draft.ts';
+import { addStoreAccess, readDraft, type Draft, type ExistingFile } from './draft.ts';
 import { addEncryption, checkExistingKey, IDENTITY, type IdentitySource } from './encryption.ts';
 import { planRecord } from './etcd-record.ts';
 import { exists, moveAsideCommandOf, type NewFile, readState } from './files.ts';
@@ -34,7 +34,6 @@ import { addNetworkAccess, readSavedEnvironment, type ServiceAccess } from './ne
 import { clusterFlagsOf, isEncrypted, readExistingFile, refuseSecondName, shareKeys, shareStores } from './other-clusters.ts';
 import { isExample } from './packaged-files.ts';
 import { planService, type ServicePlan } from './service.ts';
-import { addStoreAccess } from './store-access.ts';
 import { findUnnamedBackups } from './stores.ts';
 
 const DEFAULT_STORE = '/var/lib/etcd-warden/backups';

@@ -13,14 +13,13 @@ import { hasSelinux } from '../disk/selinux-label.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { addApiServerKeys, keysUnitsOf, planDropIns, RENEWAL_UNIT, renewalUnitsOf } from './drop-ins.ts';
 import { checkMounts, isStateDirectory, readUsedPath, requireUsableDirectory, resolveLinks } from './directories.ts';
-import type { Draft } from './draft.ts';
+import type { Draft, StoreAccess } from './draft.ts';
 import type { NewFile } from './files.ts';
 import { listHostFileMounts, listHostFiles } from './store-mounts.ts';
 import { clusterDropInOf, DAEMON_UNIT, dropInPathsOf, SERVICE_UNITS, TIMER_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
 import type { ServiceAccess } from './network.ts';
 import { findBinaryWarnings, readMissingUnits } from './packaged-files.ts';
 import { readServiceUser } from './handover.ts';
-import type { StoreAccess } from './store-access.ts';
 import { credentialsDirectoryOf, ENVIRONMENT_FILE } from './unit-environment.ts';
 import { CERTIFICATES_UNIT, certificateUnitsOf, environmentFileOf, fileOf, type ServiceNeeds, type UsedPath } from './units.ts';
 
