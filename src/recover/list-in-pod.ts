@@ -7,15 +7,16 @@ import { asError, refused, usageError, WardenError } from '../errors.ts';
 import { isObject, listOf, objectsOf, textOf } from '../kubernetes/json.ts';
 import type { Json, JsonObject } from '../kubernetes/types.ts';
 import { DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE } from '../platform/sidecar.ts';
-import { Kubectl, type Permission } from '../platform/statefulset/kubectl.ts';
 import {
   fetchCpuShare,
   fetchNeighbors,
   fetchWorkload,
-  type Sizing,
+  Kubectl,
   temporaryResourcesOf,
+  type Permission,
+  type Sizing,
   type WorkloadReference,
-} from '../platform/statefulset/workload.ts';
+} from '../platform/statefulset/kubectl.ts';
 import { CHANGE_LOG_SPOOL_PATH, IDENTITY, JOB_LABEL } from '../restore/plan/statefulset/job-manifest.ts';
 import { findWardenContainer, flagValuesOf, NODE } from '../restore/plan/statefulset/jobs.ts';
 import type { WardenContainer } from '../restore/plan/statefulset/types.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseReference } from './workload.ts';
+import { parseReference } from './kubectl.ts';
 
 test.each([
   ['statefulset', 'etcd', undefined],
