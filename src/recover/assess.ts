@@ -32,10 +32,9 @@ import { checkHost } from './host/local-member.ts';
 import { alone, checkEdits, readMembershipChanges, readPrivateChanges, serviceOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Rebuild } from './journal.ts';
-import { chooseRevisions, type Revisions } from './revisions.ts';
 import { checkDiskSpace, checkQuota, fullDatabaseWarning } from './room.ts';
 import { listedFrom, type Situation } from './situation.ts';
-import { chooseSource, type ChosenSource, newestBackupIn, type SourceRequest } from './source.ts';
+import { chooseRevisions, chooseSource, newestBackupIn, type ChosenSource, type Revisions, type SourceRequest } from './source.ts';
 
 export interface Proposal {
   readonly rebuild: Omit<Rebuild, keyof ConfirmedRebuild> &

@@ -1,9 +1,12 @@
-/** Chooses the data of a recovery, and reads all of it once. Changes nothing. */
+/** Chooses the data of a recovery and the revision at which it starts, and reads all of that data once. Changes nothing. */
 import { join, resolve } from 'node:path';
 import { newestAcceptedBackup, acceptedBackups } from '../catalog/choice.ts';
 import { requireSignedMarks } from '../catalog/latest-checks.ts';
+import type { Catalog } from '../catalog/types.ts';
 import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
+import { hasPrefixes } from '../restore/build/database/records.ts';
+import { bumpAbove, refuseEndOfHistory } from '../restore/prepare/bump.ts';
 import { isWithin } from '../util/mounts.ts';
 import { checkDisk, isUnreadable, rankData, refuseOlderThanSalvage } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
@@ -13,14 +16,16 @@ import { withFallbackHint } from '../restore/fallback-hint.ts';
 import type { LogApplier } from '../restore/from-member/data-dir-source.ts';
 import { lastPoint } from '../restore/from-member/inspect.ts';
 import { SalvageableDatabase } from '../restore/from-member/shortfall.ts';
-import { fixedSourceOf } from '../restore/loss/restore.ts';
+import { fixedSourceOf, raftLogLossOf } from '../restore/loss/restore.ts';
 import { unlistedWarnings } from '../restore/prepare/passed-over.ts';
-import { type PreparedRestore, prepareRestore, type RestoreOptions, revisionReached } from '../restore/prepare/prepare.ts';
+import { prepareRestore, revisionReached, type PreparedRestore, type RestoreOptions } from '../restore/prepare/prepare.ts';
 import type { DatabaseSink } from '../restore/build/types.ts';
+import { maxOf } from '../util/values.ts';
 import { provesDamage } from '../verify/verify.ts';
-import type { FixedSource } from '../restore/loss/stored.ts';
+import { isWholeDisk, type FixedSource } from '../restore/loss/stored.ts';
 import type { RecoverContext } from './context.ts';
 import { findNewerMember, type LocalLog, newerElsewhere, sourceChoices } from './decide/data.ts';
+import { othersOf } from './decide/members.ts';
 import { hasNamedSource } from './decide/progress.ts';
 import { Refusal } from './decide/refusal.ts';
 import { alone } from './host/service.ts';
@@ -313,4 +318,51 @@ function fix(source: Source, prepared: PreparedRestore, member: LocalMember): Fi
 /** Returns the argument that names the newest accepted backup in advice. `--latest` would mean another one after the next backup. */
 export function newestBackupIn({ inputs: { catalog } }: RecoverContext): string | undefined {
   return catalog && newestAcceptedBackup(catalog)?.id;
+}
+
+// Chooses the revision at which a recovered cluster starts. Pure.
+
+export interface Revisions {
+  /** That of the source, or an estimate if a raft log has yet to be applied. */
+  readonly source: bigint;
+  /** The highest one that clients are known to have seen. */
+  readonly seen: bigint;
+  readonly bump: bigint | undefined;
+  /** No client can have seen a later revision. */
+  readonly isComplete?: boolean;
+}
+
+/**
+ * The default bump starts from the highest known revision, because an earlier restore may have bumped beyond the source.
+ * @throws WardenError `refused` if a default would end the history of a cluster with `compaction: off`
+ */
+export function chooseRevisions(
+  situation: Situation,
+  chosen: ChosenSource,
+  { keepsHistory }: Pick<RestoreOptions, 'keepsHistory'>,
+  catalog: Catalog | undefined,
+): Revisions {
+  const { prepared } = chosen;
+  const { content } = prepared.request;
+  const source = revisionReached(prepared);
+  const newest = BigInt(catalog?.backups.at(-1)?.manifest.revision ?? 0);
+  const seen = maxOf(situation.revision, situation.stored?.revision ?? 0n, newest, source);
+  if (typeof content.bump === 'object') return { source, seen, bump: content.bump.by };
+
+  // The API server of Kubernetes compacts the history in any case, and its data is always bumped.
+  const isKubernetes = prepared.request.source.kubernetes === true;
+  if (!isKubernetes && seen === source && hasEveryWrite(situation, chosen)) return { source, seen, bump: undefined, isComplete: true };
+
+  const by = bumpAbove(maxOf(seen, prepared.highestRevision), source);
+  const refusal = keepsHistory === true && !isKubernetes ? refuseEndOfHistory(content, by) : undefined;
+  if (refusal !== undefined) throw refusal;
+  return { source, seen, bump: content.bump === 'none' ? undefined : by };
+}
+
+/** Only the intact data of a cluster's only member cannot be behind what a client has seen. */
+function hasEveryWrite({ member, current, stored }: Situation, { prepared, source }: ChosenSource): boolean {
+  if (source.kind !== 'disk' || !isWholeDisk(source, member.dataDir)) return false;
+  const isIntact = source.reconstruction === undefined && source.onto === undefined && raftLogLossOf(prepared).length === 0;
+  const isAlone = prepared.summary?.members.length === 1 && othersOf(stored === undefined ? [current] : [current, stored]).length === 0;
+  return isIntact && isAlone && !hasPrefixes(prepared.request.content);
 }
