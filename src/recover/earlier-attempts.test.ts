@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { joinRun, rebuildRun } from '../../test/support/recovery-facts.ts';
 import { attemptFiles } from '../../test/support/restore/attempt-files.ts';
-import { finishedRebuildOf, rerunWarnings, waysFurtherBack } from './earlier-attempts.ts';
+import { finishedRebuildOf, rerunWarnings, waysFurtherBack } from './next-steps.ts';
 import type { JoinJournal, RebuildJournal } from './journal.ts';
 
 test('only data that a cluster has used and that was replaced is offered, the oldest first', async () => {

@@ -17,7 +17,7 @@ import { joinHostOf, joinStartOf } from './decide/join.ts';
 import { isUnreachable, ownClusterOf } from './decide/members.ts';
 import { isOvertaken } from './decide/progress.ts';
 import type { Command, Facts, GatheredFacts, HostFacts, Observation } from './decide/types.ts';
-import { waysFurtherBack } from './earlier-attempts.ts';
+import { waysFurtherBack } from './next-steps.ts';
 import { compareWithMember } from './history.ts';
 import { listOldData } from './host/old-data.ts';
 import { serviceOf } from './host/service.ts';

@@ -6,7 +6,6 @@ import { othersOf, ownClusterOf } from '../../recover/decide/members.ts';
 import { hasApiServer } from '../../recover/decide/order.ts';
 import { recordedIn } from '../../recover/decide/progress.ts';
 import type { Command, OldCluster, RebuildDecision } from '../../recover/decide/types.ts';
-import { finishedRebuildOf, rerunWarnings } from '../../recover/earlier-attempts.ts';
 import { serviceOf } from '../../recover/host/service.ts';
 import type { NewControlPlane, RebuildJournal } from '../../recover/journal.ts';
 import type { Health } from '../../recover/kubeadm/api-server.ts';
@@ -14,9 +13,11 @@ import { describeMove, describeRebuild } from '../../recover/kubeadm/rebuild.ts'
 import {
   cleanUpSteps,
   evictionTimeOf,
+  finishedRebuildOf,
   keptLeaderWarnings,
   namesText,
   overdueNodesOf,
+  rerunWarnings,
   stepsAfterRebuild,
 } from '../../recover/next-steps.ts';
 import type { RebuildRequest } from '../../recover/rebuild.ts';

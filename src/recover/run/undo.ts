@@ -11,7 +11,7 @@ import { type BumpConsent, bumpConsentOf, type ConsentFlags, givenUpByUndo } fro
 import { locationOf, othersOf } from '../decide/members.ts';
 import { mayBeInUse } from '../decide/progress.ts';
 import type { Command, UndoDecision } from '../decide/types.ts';
-import { recoverFromCommandOf, waysFurtherBack } from '../earlier-attempts.ts';
+import { recoverFromCommandOf, waysFurtherBack } from '../next-steps.ts';
 import { readStoredHistories, readUnexpectedData } from '../loss.ts';
 import { locateOldData, locateUndoneData } from '../host/old-data.ts';
 import type { RebuildJournal, SavedJournal } from '../journal.ts';
