@@ -1,5 +1,6 @@
 /** Builds the database for a point in time in scratch files, from a backup and the change log after it. */
-import { randomInt } from 'node:crypto';
+import { createHash, randomInt } from 'node:crypto';
+import { createSweeper } from '../../archive/free-memory.ts';
 import { type Bolt, type Bucket, openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { compareFingerprints, fingerprintOf, saltOf } from '../../catalog/history/fingerprints.ts';
@@ -13,12 +14,13 @@ import { parseFingerprint } from '../../format/history-comparison.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
 import { openRecords } from '../../mvcc/records.ts';
+import { release } from '../../store/release-buffer.ts';
 import type { Store } from '../../store/types.ts';
 import { pushAll } from '../../util/values.ts';
 import { command } from '../../util/quote.ts';
 import { createPlainScratch, type PlainScratch, readAhead } from '../build/database/build.ts';
-import { type SourceContext, sourceOfBackup } from '../build/snapshot-source.ts';
-import type { DatabaseRead, InPlaceBuildResult, InPlaceDatabase } from '../build/types.ts';
+import { sourceOfBackup, type SourceContext } from '../build/snapshot-source.ts';
+import type { DatabaseRead, InPlaceBuildResult, InPlaceDatabase, RestoreSource } from '../build/types.ts';
 import { resolveOverlaps } from './overlapping-segments.ts';
 import { ChangesError, type RecoveryPoint } from './recovery-point.ts';
 
@@ -70,7 +72,7 @@ export async function buildRecoveryPoint(
 }
 
 /** @throws WardenError the errors of the backup; `changes-damaged`, `verification-failed`, `key-missing`, `disk-full` */
-export async function buildRecoveryPointInto(
+async function buildRecoveryPointInto(
   file: InPlaceDatabase,
   point: RecoveryPoint,
   inputs: RecoveryPointInputs,
@@ -313,4 +315,61 @@ export class HistoryContinuityCheck {
 
 function mainOf(text: string): bigint {
   return parseFingerprint(text)?.main ?? 0n;
+}
+
+// Provides a point in time between two backups as a source for restores and exports.
+
+const BLOCK_BYTES = 2 ** 20;
+
+/** Kubernetes changes compress about as well as a Kubernetes database. The exact length is known only after the build. */
+const PLAIN_PER_STORED = 5;
+
+export interface RecoveryPointSource extends RestoreSource {
+  readonly backup: Backup;
+  /** Builds the database on first use, and keeps it until `close`. */
+  database(): Promise<RecoveryPointDatabase>;
+}
+
+export function sourceOfRecoveryPoint(
+  point: RecoveryPoint,
+  inputs: RecoveryPointInputs,
+  context: SourceContext,
+  kubernetes: boolean | undefined,
+): RecoveryPointSource {
+  const { backup, segments, revision } = point;
+  let building: Promise<RecoveryPointDatabase> | undefined;
+  const database = (): Promise<RecoveryPointDatabase> => (building ??= buildRecoveryPoint(point, inputs, context));
+  return {
+    name: backup.id,
+    backup: backupAt(point),
+    // Every host must derive the same token, regardless of how the command specified the point in time.
+    identity: `${backup.id}@${revision}`,
+    databaseBytes: segments.reduce((sum, { bytes }) => sum + PLAIN_PER_STORED * bytes, backup.manifest.plain.bytes),
+    proof: undefined,
+    encrypted: isEncrypted(point),
+    // This is only for the plan. If the change log adds the first Kubernetes keys, the restore detects them in the data.
+    kubernetes,
+    database,
+    async readInto(sink, signal) {
+      const { file, store, provedAt, doubts } = await database();
+      const sha256 = createHash('sha256');
+      const sweep = createSweeper();
+      for (let at = 0; at < file.size; at += BLOCK_BYTES) {
+        const block = await file.read(at, Math.min(BLOCK_BYTES, file.size - at), signal);
+        sha256.update(block);
+        await sink.write(block);
+        sweep(block.length);
+        release(block);
+      }
+      return { databaseBytes: file.size, databaseSha256: sha256.digest('hex'), compared: true, store, provedAt, doubts };
+    },
+    buildInto: (file, signal) => buildRecoveryPointInto(file, point, inputs, { ...context, signal }),
+    close: async () => (await building?.catch(() => undefined))?.close(),
+  };
+}
+
+/** Describes the backup as if it had been taken at the point in time. Omits the fields that the changes invalidate. */
+export function backupAt({ backup, revision }: Pick<RecoveryPoint, 'backup' | 'revision'>): Backup {
+  const { keyCount: _keyCount, proof: _proof, ...manifest } = backup.manifest;
+  return { ...backup, proof: undefined, manifest: { ...manifest, revision: String(revision) } };
 }

@@ -4,9 +4,8 @@ import { scanDirectory } from '../../inspect/key-directory.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
-import { buildRecoveryPoint, isEncrypted, type RecoveryPointInputs } from './database.ts';
+import { backupAt, buildRecoveryPoint, isEncrypted, type RecoveryPointInputs } from './database.ts';
 import type { RecoveryPoint } from './recovery-point.ts';
-import { backupAt } from './point-in-time-source.ts';
 
 export interface OpenedRecoveryPoint {
   readonly snapshot: OpenedSnapshot;

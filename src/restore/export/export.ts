@@ -14,8 +14,7 @@ import { command } from '../../util/quote.ts';
 import { readSnapshot } from '../../verify/read-snapshot.ts';
 import { compareContent } from '../../verify/reread.ts';
 import type { RestoreSource } from '../build/types.ts';
-import type { RecoveryPointInputs } from '../changes/database.ts';
-import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
+import { sourceOfRecoveryPoint, type RecoveryPointInputs } from '../changes/database.ts';
 import type { RecoveryPoint } from '../changes/recovery-point.ts';
 
 /** Receives the plain bytes. They are valid only once the export has resolved. */

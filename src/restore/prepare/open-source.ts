@@ -15,7 +15,7 @@ import type { RestoreSource } from '../build/types.ts';
 import { factsOf } from '../candidates/collect.ts';
 import { requireAcceptedPoint } from '../changes/accepted-point.ts';
 import { recordingOf } from '../changes/gap.ts';
-import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
+import { sourceOfRecoveryPoint } from '../changes/database.ts';
 import { chooseRecoveryPoint, type ChooseRecoveryPointOptions, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import { type BackupSelector, namesBackupId } from '../choose-backup.ts';
 import { findNamedDirectories } from '../disk-clusters.ts';
