@@ -1,6 +1,7 @@
-/** Builds the commands for one member: copy the backup, restore it with etcd-warden, or restore it with etcdutl. */
+/** Builds the commands for one member: prepare its host, copy the backup, and restore it with etcd-warden or etcdutl. */
 import { basename, dirname } from 'node:path';
-import { type Command, noteWith } from '../../step.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { noteWith, type Command, type Note } from '../../step.ts';
 import { PREFER_CONFIG, PREFER_STORES } from '../../config/load/default-file.ts';
 import type { NewMember } from '../../etcd/types.ts';
 import { setAsideCommand, swapCommand } from '../../platform/shell-commands.ts';
@@ -9,10 +10,10 @@ import { hostOf } from '../../util/net/host.ts';
 import { BLOCKER } from '../build/directory/location.ts';
 import { initialClusterOf } from '../build/identity.ts';
 import { optionalFlag, quote } from '../../util/quote.ts';
-import { described, or, pipe } from '../../util/script.ts';
-import { command } from './step.ts';
+import { and, described, or, pipe, thenReady } from '../../util/script.ts';
+import { command, EACH_MEMBER_HOST, ssh, step, whereOf } from './step.ts';
 import { exportToStagingDir, inStagingDirOn, receiveOn } from './staging.ts';
-import type { EtcdutlProcedure, PeerSource, PlanInput, PlanTarget } from './types.ts';
+import type { EtcdutlProcedure, MemberPlan, PeerSource, PlanInput, PlanStep, PlanTarget } from './types.ts';
 
 const COPY_PURPOSE = 'Copy the data to the other host, where only you can read it.';
 
@@ -60,7 +61,7 @@ function copiedObjectsOf(input: PlanInput): PeerSource['segments'] {
 }
 
 /** Returns the name and the flags with which this host, or another one, reads the data. */
-export function sourceOn(input: PlanInput, here: boolean): { readonly name: string; readonly flags: readonly string[] } {
+function sourceOn(input: PlanInput, here: boolean): { readonly name: string; readonly flags: readonly string[] } {
   const { source, sourceFlags, peers } = input;
   if (here) return { name: source.name, flags: sourceFlags };
   const flags = peers?.flags ?? sourceFlags;
@@ -235,4 +236,94 @@ function whyNotEtcdutl({ content }: PlanInput): string | undefined {
   if (content.leaderKeys === 'omit') return 'etcdutl cannot omit leader keys';
   if (content.bump === 'none') return undefined;
   return 'the restore bumps revisions unless it has --no-bump, and to do that etcdutl adds a record that the other members do not have';
+}
+
+// Builds the steps that prove that each host can do its part, before etcd is stopped.
+
+/** For a plan that was printed in a pod. */
+export function prepareHosts(input: PlanInput): PlanStep[] {
+  const { fromPod, platform, source, sourceFlags, targets } = input;
+  if (fromPod === undefined) return [];
+  const { keys, volumes, certificates } = fromPod;
+  const isRancher = PLATFORM_TABLE[platform].rancher !== undefined;
+  const dataDirs = [...new Set(targets.map(({ dataDir }) => dataDir))].join(', ');
+  return [
+    step({
+      name: 'prepare-hosts',
+      title: 'check that the hosts can read the backup',
+      why: "this plan was printed in a pod, but its commands run on the hosts, as root. They need the etcd-warden executable, and none of the pod's files. Do not stop anything until this step succeeds",
+      where: isRancher ? 'the first server' : EACH_MEMBER_HOST,
+      commands: [
+        thenReady(
+          ...(isRancher || certificates.length === 0 ? [] : [command('ls', ...certificates)]),
+          `${sourceCommand(input, ...readArgs(input))} > /dev/null`,
+        ),
+      ],
+      answer: '"ready"',
+      notes: [
+        ...(keys.length === 0
+          ? []
+          : [
+              `first put these files into ${KEYS_DIR}, from the copies that you keep outside the cluster: ${keys.join(', ')}\n${command('mkdir', '-p', '-m', '700', KEYS_DIR)}`,
+            ]),
+        ...volumes.map((path) => `the store ${path} is a volume of the pod: mount or copy it to the same path on the host`),
+        ...(isRancher
+          ? []
+          : [
+              `a pod cannot see the data directories of the hosts. The plan uses ${dataDirs}: if that is wrong, plan again with --data-dir`,
+            ]),
+        `retention removes ${source.name} in time. If you keep this plan for later, get a current one on a host. This finds the newest data; with --latest, it uses the newest backup:\n${sourceCommand(input, 'recover', '--plan', ...sourceFlags)}`,
+      ],
+    }),
+  ];
+}
+
+/** For a plan that was printed on a host. */
+export function proveReading(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+  if (input.fromPod !== undefined) return [];
+  const firstHere = members.find(({ here }) => here === true);
+  const readers = members.filter((member) => member === firstHere || member.here !== true);
+  const hosts = [...new Set(readers.filter((member) => member !== firstHere).map(({ host }) => host))];
+  return readers.map((member) =>
+    step({
+      name: 'prepare-hosts',
+      title: 'check that the backup can be read',
+      why: 'do not stop anything until this step has succeeded everywhere',
+      where: whereOf(member),
+      member: member.name,
+      commands: [thenReady(`${readCommand(input, member === firstHere)} > /dev/null`)],
+      answer: '"ready"',
+      notes: member === firstHere || input.peers === undefined ? [] : peerNotes(input.peers, hosts),
+    }),
+  );
+}
+
+function readCommand(input: PlanInput, here: boolean): string {
+  if (input.skipHashCheck !== true) return sourceCommandOn(input, here, readArgs(input, here));
+  // `export` refuses a file without a checksum.
+  const { name, flags } = sourceOn(input, here);
+  return sourceCommandOn(input, here, ['keys', name, '--limit', '1', ...flags]);
+}
+
+/**
+ * The copy is only a note, because a host that has its own keys needs no SSH. It replaces no file. All hosts get the same
+ * notes, so that their step is printed once.
+ */
+function peerNotes({ files, variables, needsOwnLogin, config }: PeerSource, hosts: readonly string[]): Note[] {
+  const pack = command('tar', '-C', '/', '-chf', '-', ...files.map((path) => path.slice(1)));
+  const unpack = and('umask 077', 'tar -C / -xf - --skip-old-files --no-same-owner --no-same-permissions');
+  const copies = hosts.map((host) => pipe(pack, ssh(host, unpack)));
+  return [
+    files.length > 0 && noteWith('if a host lacks the key files, first run its command on the host that printed the plan', ...copies),
+    variables.length > 0 &&
+      `${config === undefined ? '' : 'unless its configuration provides them, '}first export ${variables.join(', ')} there, and use the same shell for the restore`,
+    needsOwnLogin && 'that host needs its own login to the store, such as a profile or an instance role',
+    config !== undefined &&
+      `if its ${config.file} has the same store and keys, that file replaces the flags. To prevent that, omit ${PREFER_CONFIG}, also in the restore`,
+  ].filter((note) => note !== false);
+}
+
+export function copiedKeysNotes(peers: PeerSource | undefined): string[] {
+  if (peers === undefined || peers.files.length === 0) return [];
+  return ['if you copied key files to other hosts only for this restore, remove those copies'];
 }
