@@ -24,10 +24,9 @@ import { isErrno } from '../../util/errno.ts';
 import { isRoot } from '../../util/links.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { orAbort, wait } from '../../util/waiting.ts';
-import { isHttp, votersInSettings } from './addresses.ts';
 import { causeOf } from './cause.ts';
 import { quorumText } from './fixes.ts';
-import { type PeerOptions, probeHttp, probeOthers } from './peers.ts';
+import { isHttp, probeHttp, probeOthers, votersInSettings, type PeerOptions } from './peers.ts';
 import { findHold } from './recoveries.ts';
 import type { Cause, DiskFacts, HostFacts, Peers, PodFacts } from './types.ts';
 

@@ -1,7 +1,7 @@
 /** Finds the member of this host, how to connect to it, and what an earlier run has left. */
 import { probeAddresses } from '../../backup/succession/member-responses.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { isHttp, votersInSettings } from '../../doctor/host/addresses.ts';
+import { isHttp, votersInSettings } from '../../doctor/host/peers.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { accessOf, withoutLogin } from '../../etcd/client/access.ts';
 import { listInstances } from '../../platform/instances/list.ts';
