@@ -20,7 +20,7 @@ import { protectionOf } from './protection.ts';
 import { statusJson, type StatusReport, statusText } from './report.ts';
 import { readDaemonView } from './schedule.ts';
 
-/** Gathers the facts, assesses them and adds advice. Only the faults of `doctor/assessment/faults.ts` cause exit code 1. */
+/** Gathers the facts, assesses them and adds advice. Only the faults of `doctor/assessment/assess.ts` cause exit code 1. */
 export async function status(invocation: StatusInvocation): Promise<CommandResult> {
   const { loaded, context, options } = invocation;
   if (options.watched === true || isOnlyWatched(loaded)) return (await import('./watched.ts')).watchedStatus(invocation);
