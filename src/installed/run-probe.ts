@@ -20,6 +20,7 @@ import { runBinary } from '../util/run-binary.ts';
 import { PROBE_VARIABLE, problemText, type ProbeReport, type ProbeScope } from './probe-protocol.ts';
 import { isRunning, type InstalledUnit } from './units.ts';
 
+const PROBE_TIMEOUT_MS = 90_000;
 export const RUNTIME_UNITS = '/run/systemd/system';
 /** systemd ends the probe first, unless it still waits for a mount. */
 const START_TIMEOUT_MS = PROBE_TIMEOUT_MS + 15_000;
@@ -131,8 +132,6 @@ function isHarmless(line: string): boolean {
 }
 
 // Derives the unit of a probe from that of a service: the same user, sandbox, environment and credentials, and nothing that acts.
-
-const PROBE_TIMEOUT_MS = 90_000;
 
 /** These run commands, supervise the process, or claim something that the running service has. */
 const DROPPED_OF_SERVICE =
