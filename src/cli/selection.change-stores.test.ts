@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { clusterConfig, daemonConfig, recordingLogger } from '../../../test/support/daemon-fakes.ts';
-import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readStoredChanges } from '../../changes/segments/segments.ts';
-import type { LoadedConfig } from '../../config/load/load.ts';
-import { withChangeStores } from '../selection.ts';
+import { clusterConfig, daemonConfig, recordingLogger } from '../../test/support/daemon-fakes.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
+import { readStoredChanges } from '../changes/segments/segments.ts';
+import type { LoadedConfig } from '../config/load/load.ts';
+import { withChangeStores } from './selection.ts';
 
 test('reading the change log does not wait again for a store that could not be listed', async () => {
   const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
