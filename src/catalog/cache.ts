@@ -19,7 +19,6 @@ export interface CachedObject {
   readonly info: ObjectInfo;
   /** The SHA-256 of the stored bytes, in hex. */
   readonly digest: string;
-  /** The decoded object. */
   readonly value: object;
   /** The stored bytes in base64, if serializing `value` does not yield them. Such an object is decoded on every read. */
   readonly body: string | undefined;

@@ -264,7 +264,6 @@ export function excludingMarkOf(purpose: Purpose, backup: Backup): Mark | undefi
   return firstMarkOf(backup, purpose, NO);
 }
 
-/** Whether this store alone can restore the backup. */
 export function isRestorableFrom(store: string, backup: Backup): boolean {
   return countsFor('restorable', backup) && backup.copies.some((copy) => copy.store === store && copy.verified);
 }

@@ -125,7 +125,6 @@ export async function listClusters(
 
 export interface StoredCluster {
   readonly name: string;
-  /** The objects of the cluster, for each store that has any. */
   readonly listed: ReadonlyMap<Store, readonly ObjectInfo[]>;
 }
 
@@ -135,7 +134,6 @@ interface LockstepOptions {
   readonly idleTimeoutMs: number;
   /** Called when a store fails. The remaining clusters are not listed on that store. */
   readonly failed: (store: Store, error: Error) => void;
-  /** Returns the `onForeign` of a store's listing. */
   readonly foreignOf?: (store: Store) => ListingOptions['onForeign'];
 }
 

@@ -31,7 +31,6 @@ export interface GateRequest {
   /** Undefined for a cluster that is not configured. */
   readonly settings: EncryptionSettings | undefined;
   readonly catalog: Pick<Catalog, 'cluster' | 'backups' | 'unreachable'>;
-  /** The open stores of the catalog. */
   readonly stores: readonly Store[];
   /** The operator has given `--accept-less-protection`. A configured key still encrypts. */
   readonly acceptsPlainData?: boolean | undefined;

@@ -104,7 +104,6 @@ function requireSigned(catalog: Catalog, reference: string): void {
   });
 }
 
-/** Returns undefined if the object key is not a manifest's. */
 export function idOfManifest(key: string): string | undefined {
   const parsed = parseKey(key);
   return parsed?.type === 'manifest' ? parsed.id : undefined;

@@ -127,7 +127,6 @@ export function hiddenText({ location, cluster, ids, isNewest }: HiddenBackups):
   return `${subject} deleted or overwritten in ${location}, but the store still keeps ${which}: ${ids[0]} ${why}`;
 }
 
-/** Returns the commands that lead to a restore of the newest hidden backup. */
 export function recoveryCommands({ cluster, ids, undelete }: HiddenBackups): string[] {
   return [...undelete, command('etcd-warden', 'restore', ids[0]!, '--plan', '--cluster', cluster, '--include-deleted')];
 }

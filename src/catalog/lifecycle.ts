@@ -97,7 +97,6 @@ export function lifecycleConflictsOf(catalog: Catalog, policy: ClusterPolicy, ch
   });
 }
 
-/** Returns a warning if the store will expire this backup. */
 export function holdWarningOf(catalog: Catalog, store: string, { id, timeMs }: Backup): string | undefined {
   const backupsMs = expiryOn(catalog, store)?.backupsMs;
   if (backupsMs === undefined) return undefined;

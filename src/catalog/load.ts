@@ -151,7 +151,6 @@ export interface ReadOptions extends Pick<ScanOptions, 'cache' | 'reread'> {
   readonly timeoutMs?: number | ((soFar: Catalog) => number) | undefined;
   /** Retries a store that has failed, for as long as no store has responded and another is still being read. */
   readonly awaitsRecovery?: boolean | undefined;
-  /** The objects of the cluster, for stores that were just listed. */
   readonly listed?: ReadonlyMap<Store, readonly ObjectInfo[]> | undefined;
 }
 

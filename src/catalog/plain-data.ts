@@ -6,7 +6,6 @@ import type { Backup, Catalog, PlainDataBan } from './types.ts';
 
 export type EncryptionSettings = Pick<ClusterConfig, 'encryption'> & { readonly backup: Pick<ClusterConfig['backup'], 'baseStores'> };
 
-/** @returns undefined if nobody has asked for encryption */
 export function plainDataBanOf(settings: EncryptionSettings | undefined, backups: readonly Backup[]): PlainDataBan | undefined {
   if (settings?.encryption.hasEmptyRecipientsFlag === true) return { reason: 'empty-flag' };
   if (settings !== undefined && hasConfiguredKey(settings)) return { reason: 'key' };
@@ -20,7 +19,6 @@ export function hasConfiguredKey({ encryption }: Pick<ClusterConfig, 'encryption
   return encryption.recipients.length > 0 || encryption.identityOrigin === 'named';
 }
 
-/** Whether an object that is already stored may be copied to another store. */
 export function mayBeCopied({ plainDataBan }: Pick<Catalog, 'plainDataBan'>, isObjectEncrypted: boolean): boolean {
   return isObjectEncrypted || plainDataBan === undefined;
 }

@@ -184,7 +184,6 @@ interface ReaderOptions {
   readonly signal: AbortSignal;
   /** Called after every response from the store. */
   readonly onResponse?: (() => void) | undefined;
-  /** Determine the signer of each object. */
   readonly signatures?: boolean | undefined;
   /** The decoded objects of all stores by digest, so that copies share their memory. */
   readonly shared?: Map<string, object> | undefined;

@@ -76,7 +76,6 @@ export interface Backup {
   readonly nextBaseFor?: readonly string[];
   /** The backup has a signature outside `manifest`, such as from `sign`. Signatures are verified only if there are trusted keys. */
   readonly signedLater?: true;
-  /** The reason for the hold, if the backup is held. */
   readonly held: string | undefined;
   readonly suspect: string | undefined;
   /** The checks that decide `held` and `suspect`, newest first. They are about the backup, not one copy. Absent if there are none. */
@@ -141,7 +140,6 @@ export interface Leftover {
   readonly modified: Date;
 }
 
-/** Defines which signatures are trusted. */
 export interface Trust {
   /** Public keys in the form `ssh-ed25519 AAAA…`. */
   readonly keys: ReadonlySet<string>;
@@ -160,7 +158,6 @@ export interface StoreExpiry {
   readonly dateMs: number | undefined;
   /** The rules of the bucket could not be read, so objects may expire earlier. */
   readonly hasUnknownRules?: true | undefined;
-  /** When the store was listed. */
   readonly listedMs: number;
 }
 

@@ -28,11 +28,9 @@ export interface BuildOptions {
   readonly onRecords?: (count: number) => void;
   /** Called for each recorded HashKV response up to revision `to`. */
   readonly onHash?: (hash: HashEntry) => void;
-  /** Called for each complete revision. */
   readonly onComplete?: (revision: bigint) => void;
   /** Called if the change log is damaged, but only after the target revision. */
   readonly onDamageAfterTarget?: (error: Error) => void;
-  /** Called at the start of each segment. */
   readonly onSegment?: (header: SegmentHeader) => void;
   /** Called with the fingerprints of the earlier records that the change log continues. */
   readonly onEarlier?: (records: readonly string[]) => void;
@@ -81,7 +79,6 @@ async function writeRecords(writer: BoltWriter, options: BuildOptions): Promise<
 }
 
 interface BaseRecords {
-  /** How many were read. */
   readonly count: number;
   /** For a target within the base: the leases of its keys, which may have ended before the backup. */
   readonly leases: readonly bigint[];
@@ -125,7 +122,6 @@ class ChangeLogReplay {
   readonly #options: BuildOptions;
   readonly #baseRevision: number;
   readonly #targetRevision: number;
-  /** The main revision of the last record in the bucket. */
   #lastMain: number;
   /** The lowest sub revision that may follow within that main revision. */
   #nextSub = 0;

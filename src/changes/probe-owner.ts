@@ -41,7 +41,6 @@ export interface RunningCluster extends ObservedCluster {
   readonly endpoint: string;
 }
 
-/** Identifies the owner with a probe that the caller already has. */
 export function identifyOwnerByProbe(catalog: Catalog, probed: ProbedCluster | undefined, signal: AbortSignal): Promise<Catalog> {
   return identifyOwnerAs(catalog, probed, (cluster) => liveClusterOf(cluster, signal));
 }

@@ -49,7 +49,6 @@ function recipientsDigestOf({ encryption }: ClusterConfig): string {
 
 // `state.json` in the local directory of a recorder. With it, a recorder resumes even if no store responds.
 
-/** A request for a full backup. */
 export interface BackupNeed {
   readonly reason: BreakReason;
   readonly sinceMs: number;

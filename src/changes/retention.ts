@@ -191,7 +191,6 @@ export function windowStart(
   return revisionClock(own, []).at(startMs) ?? 0n;
 }
 
-/** Returns the time at which the window starts. */
 function startOf({ backups }: Catalog, segments: readonly ListedSegment[], keepMs: number, nowMs: number): number {
   const times = backups.flatMap(({ asOfMs, doubt }) => (doubt === undefined ? [asOfMs] : []));
   return periodStart(nowMs, keepMs, [...times, ...segments.map(({ storedMs }) => storedMs)]);

@@ -5,7 +5,6 @@
 
 /** The arguments of a command line, as far as they change its traits. */
 export interface Call {
-  /** The positional arguments. */
   readonly args: readonly string[];
   /** The flags with their dashes, such as `--put`. */
   readonly flags: ReadonlySet<string>;
@@ -35,7 +34,6 @@ export interface CommandTraits {
   readonly takesClusterPrefix?: true;
   /** The files and secrets of all sections must exist, also those of the daemon. */
   readonly checksWholeConfig?: true;
-  /** Whether the arguments make an `on-request` command need etcd. */
   readonly requestsEtcd?: (call: Call) => boolean;
   readonly skipsStoresWith?: readonly string[];
   /** With one of these flags, the command finds the cluster without the configuration of this host. */
@@ -140,7 +138,6 @@ export function requirementsOf(name: CommandName): readonly ('etcd' | 'stores')[
   return stores === 'unused' ? ['etcd'] : ['etcd', 'stores'];
 }
 
-/** Whether this call needs the connection to etcd. */
 export function usesEtcd(name: CommandName, call: Call): boolean {
   const { etcd, requestsEtcd } = traitsOf(name);
   return etcd === 'on-request' ? requestsEtcd?.(call) === true : etcd !== 'unused';
@@ -151,7 +148,6 @@ export function usesStores(name: CommandName, call: Call): boolean {
   return stores !== 'unused' && !hasAny(call, ...skipsStoresWith);
 }
 
-/** Whether this call stores a backup, or prints commands that do. */
 export function leadsToBackup(name: CommandName, call: Call): boolean {
   const traits = traitsOf(name);
   return traits.writesBackups === true || hasTask(traits, 'assess') || hasAny(call, ...(traits.plansBackupsWith ?? []));

@@ -3,9 +3,7 @@ import type { TimeWindow } from './values.ts';
 
 export interface WindowState {
   readonly open: boolean;
-  /** The latest start. */
   readonly startedMs: number | undefined;
-  /** The next start. */
   readonly nextMs: number | undefined;
 }
 

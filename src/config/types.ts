@@ -34,7 +34,6 @@ export type ProofConfig = ClusterConfig['proof'];
 export type RetentionConfig = ClusterConfig['retention'];
 
 export interface Config extends ReturnType<typeof buildDaemon> {
-  /** Path of the configuration file, if there is one. */
   readonly file: string | undefined;
   /** The prefix of the selected watched cluster. The addresses in `stores` include it. */
   readonly storePrefix?: string;

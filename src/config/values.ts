@@ -11,7 +11,6 @@ export interface Secret {
   readonly file?: string | undefined;
   /** The file or the credential, if a printed command may name it. */
   readonly printablePath?: string | undefined;
-  /** The environment variable that holds the secret. */
   readonly variable?: string | undefined;
   /** A warning, if this process can read the credential, but the running service has not received it. */
   readonly undelivered?: string | undefined;
@@ -25,7 +24,6 @@ export interface Secret {
 export interface SecretSource {
   readonly path: string;
   readonly validate?: SecretValidator | undefined;
-  /** Whether to trim spaces at both ends. */
   readonly trimSpaces?: boolean | undefined;
 }
 
@@ -92,7 +90,6 @@ type Tree<Flat> = {
     : Flat[Path];
 };
 
-/** Returns the name of the field that holds an option's value. */
 export function fieldOf({ path, format }: { readonly path: string; readonly format: FormatName }): string {
   return format === 'duration' || format === 'period' ? `${path}Ms` : path;
 }

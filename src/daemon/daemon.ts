@@ -56,10 +56,8 @@ export interface DaemonOptions {
   readonly config: Config;
   /** Re-reads the configuration. Rejects if it has errors. */
   readonly reload: () => Promise<Config>;
-  /** Returns the digest of the configuration file as it was read last. */
   readonly lastFileDigest?: () => string | undefined;
   readonly logger: Logger;
-  /** Stops the daemon. */
   readonly signal: AbortSignal;
   readonly version: string;
   /** Called when the listeners are open and the schedules are running. */

@@ -78,7 +78,6 @@ export class Scheduler {
     this.wake();
   }
 
-  /** Runs until the signal aborts. */
   async run(signal: AbortSignal, afterTick: () => void): Promise<void> {
     const { clock, logger, metrics } = this.#ports;
     while (!signal.aborted) {

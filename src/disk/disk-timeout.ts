@@ -23,7 +23,6 @@ const HUNG_DISK_RETRY_MS = 60_000;
 /** The pool has four threads. A backup needs three calls at a time, because two of them may be long syncs. */
 const MAX_CALLS_PER_STORE = 3;
 
-/** The disks by directory. */
 const disks = new Map<string, Disk>();
 /** The disks by device: see {@link serializeDiskCalls}. */
 const disksByDevice = new Map<string, Disk>();
@@ -384,7 +383,6 @@ export function withWorkingStores<T>(listCandidates: () => readonly string[], at
   return current.run(new WorkingStores(listCandidates), attempt);
 }
 
-/** Returns undefined outside a backup. */
 export function currentWorkingStores(): WorkingStores | undefined {
   return current.getStore();
 }

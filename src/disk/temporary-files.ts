@@ -28,7 +28,6 @@ export interface SweepReport {
 
 const NAME = /^warden-(?<pid>[1-9]\d{0,9})-(?<start>\d{1,20})-(?<scope>[0-9a-f]{8})-[0-9a-f]{12}$/;
 
-/** Returns a name for a temporary file or spool of this process. */
 export function temporaryName(): string {
   return nameOfProcess(process.pid);
 }

@@ -110,7 +110,6 @@ export function isShortfall({ code }: { readonly code: string }): boolean {
   return SHORTFALL_CODES.has(code);
 }
 
-/** Returns the messages of the warnings that are shortfalls. */
 export function shortfallsOf({ warnings }: Pick<Manifest, 'warnings'>): string[] {
   return warnings.filter(isShortfall).map(({ message }) => message);
 }

@@ -40,12 +40,10 @@ export function encodeClaim(claim: Claim): Buffer {
   return serialize(readClaim(claim, ''));
 }
 
-/** Returns undefined for anything but a claim. */
 export function decodeClaim(bytes: Uint8Array): Claim | undefined {
   return orUndefined(() => readClaim(parseJson(bytes), ''));
 }
 
-/** Returns the claims that were not withdrawn. */
 export function standingClaimsOf(claims: readonly Claim[]): Claim[] {
   const oldestFirst = claims.toSorted((a, b) => a.serial - b.serial);
   return [...new Map(oldestFirst.map((claim) => [claim.successor, claim])).values()].filter(({ withdrawn }) => withdrawn !== true);

@@ -4,7 +4,6 @@
  */
 import type { Manifest } from './types.ts';
 
-/** Counts how many of these fields the manifest has. */
 export function countLaterFields({ files, follows, imported, disagreement, kubernetes, voters }: Manifest): number {
   return [files, files?.caKeys, follows, imported?.undated, disagreement?.wrong, kubernetes, voters].filter((field) => field !== undefined)
     .length;

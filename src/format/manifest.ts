@@ -262,7 +262,6 @@ function readManifest(value: unknown): Manifest {
   return manifest;
 }
 
-/** Sanitizes every string in `value`. */
 function sanitizeStrings(value: unknown): unknown {
   if (typeof value === 'string') return sanitizeText(value);
   if (Array.isArray(value)) return value.map(sanitizeStrings);

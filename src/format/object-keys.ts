@@ -93,7 +93,6 @@ export function checksPrefix(cluster: string, id: string): string {
   return `${cluster}/checks/${id}/`;
 }
 
-/** Returns undefined for a foreign object key. */
 export function parseKey(key: string): ParsedKey | undefined {
   const parts = BACKUP_OBJECT.exec(key);
   if (parts !== null) return parseBackupObject(parts);

@@ -66,7 +66,6 @@ export class SuccessionGraph {
     return this.links.map(({ record }) => record);
   }
 
-  /** The clusters that the links name. */
   get clusterIds(): ReadonlySet<string> {
     return new Set(this.links.flatMap(endsOf));
   }

@@ -109,7 +109,6 @@ export function asContested(succession: Succession): Succession {
   return { ...succession, contested: true };
 }
 
-/** Returns the record of a recovery that is undone. */
 export function asWithdrawn(succession: Succession): Succession {
   return { ...succession, withdrawn: true };
 }

@@ -125,7 +125,6 @@ export interface Manifest {
     readonly name: string;
     readonly sha256: string;
     readonly modified: string;
-    /** The number of members listed in the file. */
     readonly members: number;
     /** Neither the name nor the file showed when the snapshot was taken. `time` only makes the ID unique. */
     readonly undated?: true;
@@ -146,7 +145,6 @@ export interface StoredFiles {
   readonly paths: readonly string[];
   /** The paths of the CA keys among the files. Absent if there are none, and in old manifests. */
   readonly caKeys?: readonly string[];
-  /** The number of files, directories and links. */
   readonly count: number;
   /** The total size of the files' content. */
   readonly plainBytes: number;
@@ -251,7 +249,6 @@ export interface StoredCheck {
   readonly manifest?: string;
 }
 
-/** The result of a drill. */
 export interface DrillStats {
   /** `started`: an etcd served the data; `offline`: only the data directory was checked. */
   readonly level: 'started' | 'offline';
@@ -338,7 +335,6 @@ export interface Succession {
   }[];
   /** The members that the operator declared lost. */
   readonly lost: readonly string[];
-  /** The number of voters of the predecessor. */
   readonly voters: number;
   /** The predecessor kept its quorum during the recovery. */
   readonly contested?: true;

@@ -41,7 +41,6 @@ export class Listeners {
     this.#logger = logger;
   }
 
-  /** Returns the bound address. */
   address(name: Name): Address | undefined {
     return this.#open.get(name)?.listener.address;
   }
@@ -151,7 +150,6 @@ export class Listeners {
     return opened;
   }
 
-  /** Opens all of the listeners, or none. */
   async #openAll(wanted: ReadonlyMap<Name, ListenerSpec>): Promise<Map<Name, OpenListener>> {
     const opened = new Map<Name, OpenListener>();
     try {

@@ -193,7 +193,6 @@ class OpenConnections {
     server.on('connection', (socket: Socket) => this.#add(socket));
   }
 
-  /** Marks a connection as the most recently used one. */
   used(connection: Connection): void {
     const entry = this.#open.get(connection.peer);
     if (entry === undefined) return;

@@ -22,7 +22,6 @@ export interface DiffSide<Key extends SideKey = SideKey> {
 export type Difference<Key extends SideKey = SideKey> =
   | { readonly kind: 'added'; readonly key: Buffer; readonly before: undefined; readonly after: Key }
   | { readonly kind: 'removed'; readonly key: Buffer; readonly before: Key; readonly after: undefined }
-  /** The value or the lease differs. */
   | { readonly kind: 'changed'; readonly key: Buffer; readonly before: Key; readonly after: Key };
 
 export interface DiffCounts {

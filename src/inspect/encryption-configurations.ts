@@ -21,7 +21,6 @@ export interface HostQuery {
   readonly tested: KubernetesNeeds['configuration'];
 }
 
-/** The keys of one API server. */
 export interface ServerKeys {
   /** The prefix of its objects, without a trailing slash. */
   readonly registry: string;

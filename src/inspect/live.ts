@@ -25,7 +25,6 @@ export function liveSide(live: LiveRange): DiffSide {
   return { keys: (range, signal) => withValuesOnDemand(live.pages(range, signal), new LiveValues(live), 0n) };
 }
 
-/** Reads ahead, for a comparison of whole ranges. */
 export function comparedLiveSide(live: LiveRange, other: OtherSide): DiffSide {
   const fast: DiffSide = {
     keys(range, signal) {

@@ -6,7 +6,6 @@ export function onlyKey(key: Buffer): KeyRange {
   return { from: key, to: Buffer.concat([key, Buffer.alloc(1)]) };
 }
 
-/** All keys that start with `prefix`. */
 export function prefixRange(prefix: Buffer): KeyRange {
   return prefix.length === 0 ? {} : { from: prefix, to: afterPrefix(prefix) };
 }

@@ -19,7 +19,6 @@ const DENIED = unknownBecause('denied', 'this user may not read the keys that wo
 
 export interface SameEtcdRequest {
   readonly directory: KeyDirectory;
-  /** The revision of the backup. */
   readonly revision: bigint;
   readonly live: Pick<KeysClient, 'read'>;
   /** The {@link identityKey} for the cluster's configuration. */

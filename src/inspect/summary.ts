@@ -6,7 +6,6 @@ import type { KeyEntry } from './types.ts';
 export interface PrefixSize {
   /** Undefined for the sum of the smallest prefixes. */
   readonly prefix: Buffer | undefined;
-  /** The number of live keys. */
   readonly keys: number;
   /** The size of the live keys and their values. */
   readonly liveBytes: number;

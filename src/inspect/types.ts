@@ -7,20 +7,17 @@ export interface OpenedSnapshot {
   /** The backup ID, or the path as the user typed it. */
   readonly name: string;
   readonly file: OpenArchive;
-  /** The backup and its store are undefined for a snapshot file. */
   readonly backup: Backup | undefined;
   readonly store: Store | undefined;
   close(): Promise<void>;
 }
 
 export interface OpenSnapshotOptions {
-  /** Required to open a backup. */
   readonly catalog?: Catalog | undefined;
   readonly stores: readonly Store[];
   /** The age private keys, for encrypted snapshots. */
   readonly identities?: readonly string[] | undefined;
   readonly signal: AbortSignal;
-  /** Read only from this store. */
   readonly store?: string | undefined;
   /** Where unpacked files are written. Default: the system's temporary directory. */
   readonly scratchDirectory?: string | undefined;

@@ -24,7 +24,6 @@ function caKeysIn(text: string): ReadonlySet<string> {
   return new Set(keys);
 }
 
-/** The public keys in a file of public or private keys. */
 export function publicKeysIn(text: string): KeyObject[] {
   return blocksOf(text).flatMap((pem) => orUndefined(() => createPublicKey(pem)) ?? []);
 }

@@ -104,7 +104,6 @@ function lazy<T>(make: () => T): () => T {
   return () => (cached ??= { value: make() }).value;
 }
 
-/** One field of a message. */
 export interface FieldRecord {
   readonly number: number;
   /** The entire field, including its tag. */
@@ -132,7 +131,6 @@ export function recordsIn(bytes: Buffer | undefined): FieldRecord[] {
 
 const EMPTY = Buffer.alloc(0);
 
-/** The contents of all fields with this number. */
 export function contentsOf(bytes: Buffer | undefined, wanted: number): Buffer[] {
   const found: Buffer[] = [];
   readFields({ bytes: bytes ?? EMPTY, at: 0, what: 'an object' }, (number, tag, cursor) => {

@@ -25,7 +25,6 @@ export function listOf<Value extends Json | undefined>(value: Value): readonly I
   return Array.isArray(value) ? (value as ItemIn<Value>[]) : [];
 }
 
-/** Returns the items of a list that are objects. */
 export function objectsOf<Value extends Json | undefined>(value: Value): ObjectIn<ItemIn<Value>>[] {
   return listOf(value).filter(isObject);
 }

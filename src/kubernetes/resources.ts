@@ -48,7 +48,6 @@ export const RESOURCES: readonly Resource[] = [...TABLE, ...OTHER_RELEASE_ROWS].
 /** The kinds of OpenShift's own API server. */
 export const OPENSHIFT_RESOURCES: readonly Resource[] = OPENSHIFT_ROWS.map((row) => ({ ...resourceFrom(row), registry: OPENSHIFT }));
 
-/** The kinds that stored CustomResourceDefinitions define. Other objects are ignored. */
 export function customResources(definitions: Iterable<StoredObject>): Resource[] {
   return [...definitions].flatMap(({ kind, data }) => (kind === 'CustomResourceDefinition' ? definedBy(objectOrEmpty(data['spec'])) : []));
 }

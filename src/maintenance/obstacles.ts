@@ -6,7 +6,6 @@ export function obstaclesOf({ refusals, noSpace }: Pick<Plan, 'refusals' | 'noSp
   return refusals.filter(({ rule }) => noSpace || !EXPECTED_REFUSALS.has(rule));
 }
 
-/** Whether a notice calls for an operator. */
 export function isWarning({ code }: Pick<Notice, 'code'>): boolean {
   return code !== 'near-quota' && code !== 'compaction-takeover';
 }

@@ -29,7 +29,6 @@ import type {
 import { type Change, EMPTY_HISTORY, historyOf, merged, withChange, withoutEntriesAfter } from './record-entries.ts';
 
 export interface RecordOptions {
-  /** The cluster name. */
   readonly name: string;
   readonly stateDir: string;
   readonly keyPrefix: string;

@@ -12,7 +12,6 @@ export interface MaintainRequest {
   readonly manual?: boolean;
   /** No daemon samples the cluster, so the round records the current revision. Later rounds then know its age. */
   readonly withoutDaemon?: boolean;
-  /** The growth that the daemon has measured. */
   readonly growth?: Growth | undefined;
   /** Counts the live keys even far from the quota. */
   readonly countsLiveData?: boolean;

@@ -24,7 +24,6 @@ export interface NotifierPorts {
   readonly send: typeof send;
   readonly fetchFiringAlerts: typeof fetchFiringAlerts;
   readonly record?: NoticeRecord;
-  /** The label of this host. */
   readonly sender: string;
   /** Aborted when the daemon stops. */
   readonly signal: AbortSignal;
@@ -36,7 +35,6 @@ export interface Situation {
   readonly isUnchecked: IsUnchecked;
   /** Other problems are dropped, not resolved, when their cluster passes to another daemon. */
   readonly isCheckedByStandby: (code: string) => boolean;
-  /** The role of this daemon, by cluster. */
   readonly roles: ReadonlyMap<string, 'active' | 'standby'>;
 }
 
@@ -73,7 +71,6 @@ interface ReceiverState {
   /** The address and the secret at the time the configuration was loaded. */
   address: string | undefined;
   secret: string | undefined;
-  /** When each problem was last sent to this receiver. */
   readonly sent: Map<string, number>;
   /** For Alertmanager: the recent resolutions, with when each was first and last sent. */
   readonly resolutions: Map<string, { readonly notice: Notice; readonly firstMs: number; readonly lastMs: number }>;

@@ -26,7 +26,6 @@ export interface Condition {
   readonly isFromStandby?: true;
 }
 
-/** A problem that was found earlier, and is absent now. */
 export interface AbsentProblem extends Pick<Condition, 'cluster' | 'code' | 'severity' | 'subjects'> {
   /** When it began, if that is known. */
   readonly sinceMs?: number;
@@ -52,7 +51,6 @@ export interface Notice extends Condition {
 export interface NoticeRecord {
   /** Returns the resolutions that are due for recorded problems. */
   endingsFor(receiver: string): Notice[];
-  /** Returns the codes of the recorded problems. */
   openCodesOf(cluster: string | undefined): string[];
   noteDelivery(receiver: string, notice: Notice): void;
 }

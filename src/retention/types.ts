@@ -9,7 +9,6 @@ export interface RetentionPolicy {
   readonly keepWithinMs: number;
   /** The IANA time zone in which hours, days, ISO weeks, months and years start. */
   readonly timeZone: string;
-  /** The maximum number of removals in one run. */
   readonly maxRemovals: number;
 }
 

@@ -80,7 +80,6 @@ function stampOfName(name: string): string {
   return name.slice(0, name.indexOf('-'));
 }
 
-/** Returns undefined for a foreign object. */
 export function parseRecordKey(key: string): RecordObject | undefined {
   const [, directory, name = '', gzip] = /\/([^/]+)\/([^/.]+)\.json(\.gz)?$/.exec(key) ?? [];
   const day = name.slice(0, 8);

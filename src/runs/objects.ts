@@ -15,7 +15,6 @@ export type ListedObject = RecordObject & Pick<ObjectInfo, 'size'>;
 export interface ObjectContent {
   readonly key: string;
   readonly runs: readonly Recorded[];
-  /** The names of the batches in it. */
   readonly batches: readonly string[];
   /** Signatures are checked, and no trusted key has signed this object. */
   readonly isUntrusted: boolean;

@@ -19,7 +19,6 @@ export interface StoreOutcome {
   readonly code?: string | undefined;
 }
 
-/** One attempt to take a backup. */
 export interface BackupRun extends Entry {
   readonly kind: 'backup';
   /** `skipped`: another process had taken the backup of this slot. */
@@ -34,7 +33,6 @@ export interface BackupRun extends Entry {
   /** The newest backup that the stores had before the run. It shows whether the record lacks a backup. */
   readonly previous?: string | undefined;
   readonly stores: readonly StoreOutcome[];
-  /** Why the run failed. */
   readonly code?: string | undefined;
   /** The codes of the warnings that keep a stored backup from being a success. */
   readonly shortfalls?: readonly string[] | undefined;

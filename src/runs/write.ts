@@ -117,12 +117,10 @@ export interface RunRequest {
 
 type StartedRun = Omit<BackupRun, 'outcome' | 'stores'>;
 
-/** Returns the fields that every entry has. */
 export function newEntry(time: Date): Pick<Run, 'id' | 'time' | 'host'> {
   return { id: newId(time, randomBytes), time: time.toISOString(), host: sanitizeText(hostname()) };
 }
 
-/** Returns undefined if the schedule is off. */
 export function runScheduleOf({ cron, timeZone }: Schedule): RunSchedule | undefined {
   return cron === undefined ? undefined : { cron: cron.trim().split(/\s+/).join(' '), timeZone };
 }

@@ -18,7 +18,6 @@ export interface Metrics {
   forgetCluster(cluster: string, names?: RegExp): void;
   /** Removes the series of a store that the cluster no longer has. */
   forgetStore(cluster: string, store: string): void;
-  /** Renders the metrics in the Prometheus text format. */
   text(): Promise<string>;
   readonly contentType: string;
 }
@@ -83,7 +82,6 @@ export function createMetrics(): Metrics {
   };
 }
 
-/** Returns the `code` label for an error: a code from the error table, or `failed`. */
 export function codeLabel(error: unknown): ErrorCode {
   const code = error instanceof WardenError ? error.code : (error as { code?: unknown } | undefined)?.code;
   return typeof code === 'string' && Object.hasOwn(ERRORS, code) ? (code as ErrorCode) : 'failed';

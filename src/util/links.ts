@@ -27,7 +27,6 @@ export interface ResolvedPath {
 }
 
 export class UntrustedLinkError extends WardenError {
-  /** The owner of the link. */
   readonly uid: number;
 
   constructor(link: string, uid: number, target: ResolvedPath) {

@@ -70,7 +70,6 @@ export interface DataLoss {
   readonly firstEmptied: Backup;
 }
 
-/** @returns undefined unless this backup is of an emptied cluster */
 export function dataLossOf({ cluster, backups }: Pick<Catalog, 'backups' | 'cluster'>, emptied: Backup | undefined): DataLoss | undefined {
   const lastWithData = backups.find(({ id }) => id === emptied?.emptiedAfter);
   if (emptied === undefined || lastWithData === undefined) return undefined;
@@ -78,7 +77,6 @@ export function dataLossOf({ cluster, backups }: Pick<Catalog, 'backups' | 'clus
   return { cluster, emptied, lastWithData, firstEmptied };
 }
 
-/** @returns undefined unless the newest backup is of an emptied cluster */
 export function newestDataLossOf(catalog: Pick<Catalog, 'backups' | 'cluster'>): DataLoss | undefined {
   const newest = newestFor('current', catalog.backups);
   return dataLossOf(catalog, newest);

@@ -11,7 +11,6 @@ import type { Generation, LiveCluster, ObservedCluster } from './types.ts';
 
 interface Match {
   readonly generation: Generation;
-  /** The newest manifest of the generation. */
   readonly head: Manifest;
 }
 

@@ -19,7 +19,6 @@ export interface Mismatch {
   readonly kind: 'clone' | 'emptied' | 'restored' | 'unaccepted';
   readonly message: string;
   readonly remedy: string;
-  /** Set for the kind `emptied`. */
   readonly emptied?: EmptiedCluster;
 }
 

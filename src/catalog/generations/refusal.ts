@@ -14,7 +14,6 @@ export type RefusalCause = 'history' | 'clone';
 
 export class OtherClusterError extends WardenError {
   readonly refusalCause: RefusalCause;
-  /** The generation of the refused cluster, if it has one. */
   readonly ownGenerationId: string | undefined;
 
   constructor(cause: RefusalCause, message: string, hint: string, ownGenerationId?: string) {
@@ -27,7 +26,6 @@ export class OtherClusterError extends WardenError {
 export interface Refusal {
   readonly cause: RefusalCause;
   readonly time: string;
-  /** The ID of the refused cluster. */
   readonly clusterId: string;
   /** The generations of other clusters. Their IDs identify the store, however its address is spelled or mounted. */
   readonly generationIds: readonly string[];

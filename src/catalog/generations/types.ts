@@ -70,6 +70,5 @@ export interface ObservedMembers extends ObservedCluster {
 export interface LiveCluster extends ObservedCluster {
   /** The member whose records are compared. */
   readonly endpoint: string;
-  /** Compares the records that the manifest has sampled. */
   readonly compareRecords: (manifest: Manifest) => Promise<HistoryComparison>;
 }

@@ -66,7 +66,6 @@ export async function compareFingerprints(
   return same ? SAME_HISTORY : unknownBecause('no-overlap', 'none of the old records is left');
 }
 
-/** Returns the fingerprint of a single record. */
 export function fingerprintOf(record: Pick<Entry, 'key' | 'value'>, salt: string): string {
   return formatFingerprint({ main: mainOf(record.key), sub: subOf(record.key), digest: digestOf(record, salt) });
 }

@@ -186,7 +186,6 @@ export async function removeDamaged(
   }
 }
 
-/** Deletes the objects in the given order. */
 export async function deleteAll(store: Store, keys: readonly string[], signal: AbortSignal): Promise<Pick<Removal, 'removed' | 'kept'>> {
   const removed: string[] = [];
   const kept: KeptObject[] = [];
@@ -266,7 +265,6 @@ export async function isHeld(stores: readonly Store[], cluster: string, id: stri
   return (await listHoldFacts(stores, cluster, id, signal)).at(-1)?.kind === 'hold';
 }
 
-/** Whether the store has a manifest for this backup. */
 export async function isPublished(store: Store, cluster: string, id: string, signal: AbortSignal): Promise<boolean> {
   for await (const { key } of store.list(backupPrefix(cluster, id), { signal })) if (parseKey(key)?.type === 'manifest') return true;
   return false;

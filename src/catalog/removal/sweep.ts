@@ -155,7 +155,6 @@ function parseLeftovers(catalog: Catalog, store: string): ParsedLeftover[] {
   return leftovers;
 }
 
-/** Returns the backups on other stores whose host files are kept in this one. */
 function idsWithFilesForOthers({ backups }: Catalog, store: string): ReadonlySet<string> {
   const owners = backups.filter((backup) => hasFilesForOthers(backup, store, sourcesOf(backup)));
   return new Set(owners.map(({ id }) => id));
@@ -176,7 +175,6 @@ function previouslyPublished(leftovers: readonly ParsedLeftover[], { drills }: C
   return new Set(idsOf('data').filter((id) => withLaterObject.has(id)));
 }
 
-/** Returns the backups that have any object on another store. */
 function idsElsewhere({ backups, anomalies }: Catalog, store: string): Set<string> {
   const anomalyKeys = anomalies.filter((each) => each.store !== store).map(({ key }) => parseKey(key));
   return new Set([

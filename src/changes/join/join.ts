@@ -34,7 +34,6 @@ import { hasPlainCopy, JOINING_DIRECTORY, readPlainCopy, trimPlainCopies } from 
 // The job that joins the change log segments of a cluster in each of its stores.
 
 export interface JoinedStore extends JoinResult {
-  /** A note about the store. */
   readonly remark?: StoreNote;
 }
 

@@ -89,7 +89,6 @@ export class AuthMonitor {
   readonly #access: ClusterAccess;
   readonly #context: { readonly logger: Logger; readonly now: () => Date };
   #polledMs = -Infinity;
-  /** The last auth revision, and when it was first observed. */
   #observed: { readonly revision: bigint; readonly sinceMs: number } | undefined;
   #isUnsupported = false;
 

@@ -29,7 +29,6 @@ export interface RecordRequest extends Omit<SegmentSpoolOptions, 'cluster' | 'up
   readonly gate: UploadOptions['gate'];
   /** Default: a new upload queue, which picks up what the directory holds. */
   readonly uploads?: Uploads;
-  /** Stops recording gracefully. */
   readonly stop: AbortSignal;
 }
 

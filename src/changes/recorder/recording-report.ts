@@ -16,7 +16,6 @@ export const BREAK_REASONS = [
 
 export type BreakReason = (typeof BREAK_REASONS)[number];
 
-/** The last change of a segment that has reached a store. */
 export interface StoredChange {
   readonly generationId: string;
   readonly revision: string;
@@ -24,19 +23,16 @@ export interface StoredChange {
 }
 
 export interface RecordingReport {
-  /** The last recorded revision. */
   readonly revision: string;
   /** All changes up to this time are recorded. */
   readonly recordedMs: number | undefined;
   /** All changes up to this time are in a store. */
   readonly storedMs: number | undefined;
-  /** The newest change that this job has uploaded. */
   readonly uploaded?: Omit<StoredChange, 'storedMs'> | undefined;
   /** Bytes waiting in the local directory. */
   readonly waitingBytes: number;
   /** Why a full backup is needed now. */
   readonly need: { readonly reason: BreakReason; readonly sinceMs: number } | undefined;
-  /** The reason for this job's last break, and the number of breaks. */
   readonly broken: { readonly reason: BreakReason; readonly count: number } | undefined;
   /** Why recording or uploading is delayed. */
   readonly problem: string | undefined;

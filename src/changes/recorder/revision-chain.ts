@@ -28,7 +28,6 @@ export interface ChainBatch {
   /** Segment entries up to a complete revision. Empty if no revision is complete yet. */
   readonly entries: readonly Buffer[];
   readonly records: number;
-  /** The last complete revision. */
   readonly last: bigint;
   readonly leases: readonly bigint[];
   readonly broken: Break | undefined;

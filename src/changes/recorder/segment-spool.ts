@@ -107,7 +107,6 @@ export class SegmentSpool {
     return this.#storedMs;
   }
 
-  /** Bytes in the local directory. */
   get bytes(): number {
     return this.#options.uploads.bytes + this.#closedBytes + (this.#open?.localSegment.bytes ?? 0);
   }

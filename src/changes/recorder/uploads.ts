@@ -63,7 +63,6 @@ export class Uploads {
   #lastUploaded: Segment | undefined;
   readonly #sending = new Map<Store, Promise<void>>();
   readonly #encrypting = new Semaphore(1);
-  /** Stores whose last upload failed. */
   readonly #failing = new Map<Store, Error>();
 
   /** Unresolved leases from local segments that another process left behind. */
@@ -90,12 +89,10 @@ export class Uploads {
     return missing.length === 0 ? undefined : missing.reduce((a, b) => (a < b ? a : b));
   }
 
-  /** The last segment that reached its first store. */
   get lastUploaded(): Segment | undefined {
     return this.#lastUploaded;
   }
 
-  /** Why uploads to a store are failing. */
   get failure(): Error | undefined {
     return [...this.#failing.values()][0];
   }
@@ -291,7 +288,6 @@ export class Uploads {
   }
 }
 
-/** Returns undefined if the file name is not that of an encoded segment. */
 export function encodedSegmentOf(fileName: string): Segment | undefined {
   return parseSegmentKey(fileName.replaceAll('+', '/'));
 }

@@ -67,7 +67,6 @@ export function encodeRecordStart(revision: Buffer, valueLength: number): Buffer
   return beginRecord(Buffer.allocUnsafe(PREFIX + revision.length), revision, valueLength);
 }
 
-/** Encodes a complete record entry into one buffer. */
 export function encodeRecord(revision: Buffer, value: Buffer): Buffer {
   const entry = beginRecord(Buffer.allocUnsafe(PREFIX + revision.length + value.length), revision, value.length);
   value.copy(entry, PREFIX + revision.length);

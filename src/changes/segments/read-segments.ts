@@ -133,7 +133,6 @@ async function* releaseAfterUse(blocks: AsyncIterable<Buffer>): AsyncGenerator<B
   }
 }
 
-/** Reads the time marks of a segment. */
 export async function readMarks(segment: StoredSegment, options: ReadSegmentOptions): Promise<TimeMark[]> {
   const marks: TimeMark[] = [];
   for await (const entry of readSegments([segment], options)) if (entry.kind === 'time') marks.push(entry);

@@ -53,7 +53,6 @@ export function segmentKey(
   return `${changesPrefix(cluster, generationId)}${range}-${newSuffix(random)}.zst${encrypted ? '.age' : ''}`;
 }
 
-/** Returns undefined if the key is not that of a segment. */
 export function parseSegmentKey(
   key: string,
   { bytes = 0, storedMs = 0 }: Partial<Pick<Segment, 'bytes' | 'storedMs'>> = {},
@@ -127,7 +126,6 @@ function byFirst(a: RevisionRange, b: RevisionRange): number {
   return compareBigints(a.first, b.first) || compareBigints(a.last, b.last);
 }
 
-/** A segment and the stores that hold it, in configuration order. */
 export interface StoredSegment extends Segment {
   readonly stores: readonly string[];
 }

@@ -14,7 +14,6 @@ import type { Store } from '../../store/types.ts';
 import { encodeEnd, encodeSignature, entryAt, PREFIX, revisionLengthAt, type SegmentHeader, completeEntries } from './frames.ts';
 import type { Segment } from './segments.ts';
 
-/** Writes the entries of a segment. */
 export class SegmentWriter {
   readonly #archiveWriter: Pick<ArchiveWriter, 'write'>;
   readonly #signer: Signer | undefined;

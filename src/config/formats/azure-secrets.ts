@@ -16,7 +16,6 @@ const EMULATOR = {
   endpoint: 'http://127.0.0.1:10000/devstoreaccount1',
 };
 
-/** Returns undefined if the text is not an account key. */
 export function parseAccountKey(text: string): string | undefined {
   const key = unquoted(text);
   return /^[A-Za-z0-9+/]{86}==$/.test(key) ? key : undefined;

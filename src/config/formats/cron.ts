@@ -92,7 +92,6 @@ export function defaultMaxAgeMs(longestGapMs: number): number {
   return 2 * longestGapMs + 15 * 60_000;
 }
 
-/** Returns undefined for a schedule that is off. */
 export function meanGapMs(expression: string | undefined, now: Date): number | undefined {
   return expression === undefined ? undefined : runGaps(expression, now).meanMs;
 }
@@ -115,7 +114,6 @@ export interface Runs {
   latest(ms: number): number | undefined;
 }
 
-/** The interval from one run to the next. */
 interface Gap {
   readonly fromMs: number;
   readonly toMs: number;

@@ -84,7 +84,6 @@ const RENAMED: Readonly<Record<string, string>> = {
   'Europe/Kiev': 'Europe/Kyiv',
 };
 
-/** Returns a warning if the time zone is ambiguous. */
 export function ambiguousZone(name: string): string | undefined {
   const likely = AMBIGUOUS[name.toUpperCase()];
   if (likely !== undefined) {
@@ -101,7 +100,6 @@ export function ambiguousZone(name: string): string | undefined {
   return `${name} is UTC${actual}${hours}, because the sign in such names is reversed${advice}`;
 }
 
-/** Suggests a correction for an invalid time zone. */
 export function suggestZone(name: string): string | undefined {
   const known = byOffset(name) ?? (ABBREVIATIONS[name.toUpperCase()] ?? AMBIGUOUS[name.toUpperCase()])?.[0];
   if (known !== undefined) return known;

@@ -27,7 +27,6 @@ import {
   type HistoryLimit,
 } from '../../util/units.ts';
 
-/** Thrown for an invalid value. */
 export class BadValue extends Error {
   readonly expected: string;
   readonly suggestion: string | undefined;
@@ -44,7 +43,6 @@ export interface FormatContext {
   readonly now: Date;
   /** The base directory for relative paths. */
   readonly directory: string;
-  /** Returns the path of a systemd credential. */
   readonly credentialPath: (name: string) => string;
   readonly origin?: Origin;
 }

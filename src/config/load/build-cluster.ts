@@ -97,7 +97,6 @@ export function buildCluster(
       ...(section.entry('backup.maxAge').origin.kind !== 'default' && { isAgeGiven: true }),
       /** Only a daemon follows the default schedule. One that the user has set also describes a timer. */
       ...(section.entry('backup.schedule').origin.kind !== 'default' && { isScheduleGiven: true }),
-      /** A value of `--backup-files` is empty. */
       ...(section.hasEmptyFlag('backup.files') && { hasEmptyFilesFlag: true }),
       /** The stores of the cluster that `--from` or `--to` leaves out. */
       ...(skipped.length > 0 && { skippedStores: skipped }),

@@ -158,7 +158,6 @@ function locationOf(store: StoreConfig): string {
   return `azure ${account ?? ''} ${store.container}/${store.prefix}`;
 }
 
-/** Reports a configuration file that contains secrets and is world-readable. */
 export function checkFileAccess(loading: LoadContext, path: string, secrets: readonly Entry[]): void {
   const fileInfo = loading.files.stat(path);
   if (fileInfo === undefined || fileInfo.kind === 'unknown' || (fileInfo.mode & 0o004) === 0) return;
@@ -219,7 +218,6 @@ export function usedClustersOf({ clusters }: Config, scope: ClusterScope, select
   return usesAll ? names : names.filter((name) => name === selected);
 }
 
-/** Returns `prod` for `clusters.prod.endpoints`. */
 export function clusterOfPath(path: string): string | undefined {
   return /^clusters\.([^.]+)\./.exec(path)?.[1];
 }

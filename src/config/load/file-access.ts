@@ -22,7 +22,6 @@ interface UnknownFile {
 interface FoundFile {
   /** `stream`: a pipe or device, which can be read only once, such as `<(pass show etcd)` in a shell. */
   readonly kind: 'file' | 'directory' | 'stream';
-  /** Permission bits. */
   readonly mode: number;
   readonly uid?: number;
 }

@@ -26,7 +26,6 @@ export function mergeGiven(
   return given;
 }
 
-/** Returns the names of the flags and environment variables that are set. */
 export function givenNames(options: readonly Option[], env: Environment, flags: Flags): { flags: string[]; variables: string[] } {
   return {
     flags: options.flatMap((option) => {

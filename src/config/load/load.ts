@@ -83,7 +83,6 @@ export interface LoadedConfig {
   readonly entries: readonly Entry[];
   /** By full path, such as `clusters.prod.endpoints`. */
   readonly origins: Readonly<Record<string, Origin>>;
-  /** Identifies the content of the configuration file. */
   readonly fileDigest?: string;
   /** With several clusters, those about a cluster are included only if the command uses it. */
   readonly warnings: readonly string[];
@@ -149,7 +148,6 @@ interface StoreSelection {
   readonly override: { readonly value: readonly string[]; readonly origin: Origin } | undefined;
 }
 
-/** The value of `--cluster`. */
 interface ClusterSelection {
   readonly name: string;
   readonly prefix?: string;
@@ -243,7 +241,6 @@ function sortByCluster(
   return { warnings: unique([...general, ...used.clusters.flatMap((name) => byCluster.get(name)?.warnings ?? [])]), byCluster };
 }
 
-/** Returns the context in which the warnings about a cluster are collected. */
 function contextOfCluster(loading: LoadContext, name: string): LoadContext {
   return { ...loading, warnings: loading.clusterWarnings.get(name) ?? loading.warnings };
 }

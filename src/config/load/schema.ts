@@ -21,7 +21,6 @@ export interface GivenValue {
   readonly secret?: Secret | undefined;
 }
 
-/** The given values by option path. */
 export type Given = ReadonlyMap<string, GivenValue>;
 
 /** An option of a section with its final value. */

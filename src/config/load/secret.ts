@@ -32,7 +32,6 @@ export interface SecretRequest {
   /** Names of systemd credentials to try if the option is unset. */
   readonly credentials: readonly string[];
   readonly validate: SecretValidator | undefined;
-  /** Whether to trim spaces at both ends. */
   readonly trimSpaces: boolean;
 }
 

@@ -14,7 +14,6 @@ export interface BuildContext extends SecretContext {
   /** The name of the cluster or store; undefined for the top level. */
   readonly name: string | undefined;
   readonly now: Date;
-  /** Names of all stores. */
   readonly stores: readonly string[];
   /** Whether addresses without a scheme always use https. */
   readonly forceTls: boolean;

@@ -1,4 +1,3 @@
-/** Cluster options for the change log. */
 import type { ClusterOption } from './option.ts';
 
 export const CHANGES_OPTIONS = [

@@ -18,7 +18,6 @@ export interface FlagOption {
   /** The first part of the option's path, such as `backup`; else `call`, `daemon`, `etcd` or the type of a store. */
   readonly section: string;
   readonly describe: () => string;
-  /** The flag may be repeated to make a list. */
   readonly repeatable: boolean;
   readonly env: string | undefined;
 }

@@ -103,7 +103,6 @@ export interface Option {
   readonly required?: true;
   /** A missing file is not a configuration error: the code that reads the file reports it. */
   readonly mayBeMissing?: true;
-  /** Validates the content of a secret. */
   readonly validate?: SecretValidator;
   /** The name of the secret's systemd credential. Default: the flag name. */
   readonly credential?: string;

@@ -1,4 +1,3 @@
-/** Cluster options for restores and drills. */
 import type { ClusterOption } from './option.ts';
 
 export const RESTORE_OPTIONS = [

@@ -1,4 +1,3 @@
-/** Cluster options for signing. */
 import { validateSigningKey } from '../formats/secret-validators.ts';
 import type { ClusterOption } from './option.ts';
 

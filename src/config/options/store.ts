@@ -1,4 +1,3 @@
-/** Store options. */
 import {
   validateAccountKey,
   validateConnectionString,
@@ -41,7 +40,6 @@ export const LOCAL_STORE_OPTIONS = [
   },
 ] as const satisfies readonly Option[];
 
-/** Connection options that all object stores share. */
 function connectionOptions(type: ObjectStoreType) {
   return [
     {

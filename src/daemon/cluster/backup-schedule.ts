@@ -38,7 +38,6 @@ export interface ScheduleStatus {
   readonly running: { readonly slotMs: number; readonly attempt: number; readonly sinceMs: number } | undefined;
   /** A backup is running or about to start, also one that no slot has asked for. */
   readonly isBackingUp?: boolean;
-  /** When a backup of this process last succeeded. */
   readonly lastSuccessMs?: number | undefined;
   /** When any daemon last stored a scheduled backup. Known only with several daemons. */
   readonly lastServedMs?: number | undefined;
@@ -88,7 +87,6 @@ export class BackupSchedule {
   #running: Promise<void> | undefined;
   #heartbeat: Promise<void> = Promise.resolve();
   readonly #heartbeatTimeout = new AbortController();
-  /** Aborted by a reload. */
   #reloaded = new AbortController();
   #lastSuccessMs: number | undefined;
   #failures = 0;
@@ -361,7 +359,6 @@ export class BackupSchedule {
     return servedMs !== undefined && servedMs > Math.max(sinceMs, this.#crashedMs);
   }
 
-  /** Whether another daemon has taken the backup that failed here. */
   #isFailureSuperseded(nowMs: number): boolean {
     const { leadership, postBackupTasks } = this.#context;
     const sinceMs = this.#wantedSinceMs;

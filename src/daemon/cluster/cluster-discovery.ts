@@ -136,7 +136,6 @@ export class ClusterDiscovery {
       });
   }
 
-  /** Waits for the scan in progress. */
   async waitForScan(): Promise<void> {
     await this.#pendingScan;
   }

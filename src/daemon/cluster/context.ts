@@ -5,7 +5,6 @@ import type { Clock } from '../clock.ts';
 import type { JobQueue } from '../jobs/queue.ts';
 import type { LeadershipState } from './leader-election.ts';
 
-/** The dependencies shared by all parts of a cluster's controller. */
 export interface ClusterContext {
   readonly queue: JobQueue;
   readonly clock: Clock;
@@ -22,7 +21,6 @@ export interface ClusterContext {
   readonly stopping: AbortSignal;
 }
 
-/** Why the last job of a kind failed. */
 export interface JobFailure {
   /** In Unix milliseconds. */
   readonly atMs: number;

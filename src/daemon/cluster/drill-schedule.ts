@@ -17,7 +17,6 @@ export interface DrillContext extends ClusterContext {
 
 /** Times are in Unix milliseconds. */
 export interface DrillStatus {
-  /** Whether there is a schedule. */
   readonly enabled: boolean;
   readonly maxAgeMs: number;
   readonly nextMs: number | undefined;

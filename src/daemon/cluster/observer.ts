@@ -119,7 +119,6 @@ export class Observer {
   #samplesFailed = false;
   /** Undefined if the last probe succeeded. */
   #probeError: Error | undefined;
-  /** The number of members in the last probe that succeeded. */
   #memberCount: number | undefined;
   #failedProbe: FailedProbe | undefined;
   readonly #partitions = new PartitionTimer();

@@ -88,7 +88,6 @@ export function protectionStateFile(stateDir: string, cluster: string, storeIds?
   });
 }
 
-/** The part of `ClusterStatus` that is about the backups. */
 interface BackupStatus extends BackupFacts {
   readonly cluster: string;
   readonly leadership: LeadershipState | undefined;

@@ -209,7 +209,6 @@ export class ServedSlots {
 
 export class ScheduledTask {
   readonly #context: Pick<ClusterContext, 'logger' | 'stopping'>;
-  /** Called after each run. */
   readonly #onRunEnd: () => void;
   #slots: Slots | undefined;
   #run: Promise<void> | undefined;

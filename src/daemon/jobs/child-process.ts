@@ -28,7 +28,6 @@ export interface ChildOptions {
   readonly started?: ((pid: number) => void) | undefined;
   /** Called for every message from the job. */
   readonly alive?: () => void;
-  /** Stops the job. */
   readonly signal: AbortSignal;
   /** Signals to the job that other jobs are waiting for it. */
   readonly yieldSignal?: AbortSignal;

@@ -37,7 +37,6 @@ interface Worker {
 
 export class WorkerPool {
   readonly #open: OpenProcess;
-  /** The workers that have no job. */
   readonly #idle: Worker[] = [];
   #shared: Worker | undefined;
 
@@ -180,7 +179,6 @@ export interface ProcessOptions extends Pick<ChildOptions, 'signal'> {
   readonly hostedJobs: HostedJobs;
   /** Called with the process ID. */
   readonly started: (pid: number) => void;
-  /** Returns the job that started last. */
   readonly latest: () => HostedJobOptions;
 }
 
@@ -255,7 +253,6 @@ export class SharedProcess {
     this.#stop.abort();
   }
 
-  /** @throws WardenError the error of the job, or of the process */
   async run(hostedJob: HostedJobOptions): Promise<unknown> {
     const { job, configuration, signal, stopMs } = hostedJob;
     clearTimeout(this.#lingerTimer);

@@ -195,7 +195,6 @@ export class JobQueue {
     if (this.running > 0) await this.#idle.promise;
   }
 
-  /** Requests that one job stop, or drops it from the queue. */
   stopJob(id: string, reason: string): void {
     const entry = this.#entries.get(id);
     if (entry?.state === 'queued') this.#drop(entry);

@@ -112,7 +112,6 @@ export function serveJob(runJob: RunJob): void {
   process.on('SIGINT', () => {});
 }
 
-/** One job that runs in this process. */
 class RunningJob {
   readonly #runJob: RunJob;
   readonly #send: Send;

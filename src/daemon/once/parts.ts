@@ -22,7 +22,6 @@ export class JobResults {
     this.#ended.push({ kind, result });
   }
 
-  /** Returns results and errors, oldest first. */
   all<Kind extends JobKind>(kind: Kind): (JobResult<Kind> | Error)[] {
     return this.#ended.filter((job) => job.kind === kind).map(({ result }) => result as JobResult<Kind> | Error);
   }

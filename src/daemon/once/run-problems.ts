@@ -40,7 +40,6 @@ const COVERED_CODES: ReadonlySet<FindingCode> = new Set([...Object.values(PART_C
 /** A run without backups cannot check these, but may share its file with one that takes them. */
 const BACKUP_CODES: ReadonlySet<string> = new Set(codesWhere(({ scope }) => scope === 'backups' || scope === 'upkeep'));
 
-/** Returns the code that notifications and metrics have for a failed part. */
 export function failureCodeOf({ part, outcome }: FailedPart): FindingCode {
   return outcome === 'refused' ? 'maintenance-refused' : PART_CODES[part][0];
 }

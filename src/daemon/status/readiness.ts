@@ -70,7 +70,6 @@ function reasonOf({ code, measured, isUnreached, steps = [] }: Finding): Reason 
   };
 }
 
-/** Returns the problems of the daemon itself. */
 export function daemonFindings({ nowMs, sinceTickMs, stopping, stuck = [], discoveryFindings = [] }: DaemonHealth): Finding[] {
   const findings: Finding[] = [...evaluateStuckProcesses(stuck, nowMs), ...discoveryFindings];
   if (stopping) findings.push({ code: 'stopping', measured: 'the daemon is shutting down' });

@@ -66,7 +66,6 @@ function rootOf(body: unknown): unknown {
   return (Object(body) as { readonly node?: unknown }).node;
 }
 
-/** @returns undefined if the node is no directory */
 function childrenOf(node: unknown): readonly unknown[] | undefined {
   const { dir, nodes } = Object(node) as { readonly dir?: unknown; readonly nodes?: unknown };
   if (dir !== true) return undefined;

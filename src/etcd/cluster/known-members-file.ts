@@ -9,7 +9,6 @@ import { readBootIdentity } from '../../disk/temporary-files.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../types.ts';
 
-/** A member as it last responded. */
 export interface KnownMember {
   readonly id: string;
   readonly endpoint: string;
@@ -23,7 +22,6 @@ export interface KnownMembers {
   readonly clusterId: string;
   /** The result of {@link identifyWriter} in the process that wrote the file. */
   readonly writer: string;
-  /** When the start times were last read. */
   readonly startsReadMs: number;
   readonly members: readonly KnownMember[];
 }

@@ -128,7 +128,6 @@ async function rotates(client: MemberClient, signal: AbortSignal): Promise<boole
   return (await client.status(signal)).memberId !== (await client.status(signal)).memberId;
 }
 
-/** Whether the reader sees an entry that the writer commits, and has no entry that the writer lacks. */
 async function seesCommit(writer: MemberClient, reader: MemberClient, signal: AbortSignal): Promise<boolean> {
   const before = await writer.status(signal);
   await writer.alarms(signal);

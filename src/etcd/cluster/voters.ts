@@ -156,7 +156,6 @@ export function unknownText({ error, presence }: Pick<Member, 'error' | 'presenc
   return `${state} be queried from this host: ${error?.message ?? 'no response'}`;
 }
 
-/** Says how to reach an unknown member. */
 export function reachHint({ error, presence }: Pick<Member, 'error' | 'presence'>): string {
   if (isRejection(error) && error?.hint !== undefined) return error.hint;
   if (isHang(error)) return `${BLOCKED_HINT}. Otherwise, ${REACH_HINT}`;

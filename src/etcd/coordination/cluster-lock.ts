@@ -119,7 +119,6 @@ export interface ClusterLockOptions {
   readonly progress?: JobContext['progress'];
 }
 
-/** The state of the lock, as the maintenance planner needs it. */
 export interface LockState {
   readonly state: 'held' | 'without' | 'stuck' | 'elsewhere' | 'unasked';
   readonly detail: string | undefined;

@@ -27,7 +27,6 @@ export type LockResult =
       /** The key exists, but no etcd-warden process holds it, and it does not expire. */
       readonly outcome: 'stuck';
       readonly reason: string;
-      /** The active daemon. */
       readonly elected: string | undefined;
     }
   | {

@@ -141,7 +141,6 @@ export function endOf(prefix: Buffer, last: Buffer): Buffer | undefined {
   return last.equals(NUL) || end.compare(last) < 0 ? end : undefined;
 }
 
-/** Reads the first keys of a range. */
 export async function readFirstRecords(range: Range, span: Span, limit: number): Promise<Buffer[]> {
   const found: Buffer[] = [];
   for await (const { records } of readPages(range, span)) {

@@ -23,7 +23,6 @@ const MAX_EARLIER_EXITS = 10;
 
 export class Exits {
   #last: Exit | undefined;
-  /** The latest stage that has reported the last exit. */
   #stage: Fault['stage'] = 'error';
   /** Whether only systemd has reported the last exit, and without a reason. */
   #isUnexplained = false;

@@ -52,7 +52,6 @@ export type PageRequest = Parameters<typeof RANGE.encode>[0];
 
 export interface RangePage {
   readonly clusterId: bigint;
-  /** The member's latest revision. */
   readonly revision: bigint;
   readonly more: boolean;
   /** The number of keys in the whole range, not only on this page. */

@@ -5,7 +5,6 @@ import { findingTextOf } from '../../telemetry/findings/findings.ts';
 import { capitalize } from '../../util/words.ts';
 import { commands, html, type Html, icon, prose, VERDICT_LABELS } from './html.ts';
 
-/** @param level the heading level */
 export function findingList(findings: readonly Finding[], level: 3 | 4): Html | undefined {
   if (findings.length === 0) return undefined;
   return html`<ul class="findings">

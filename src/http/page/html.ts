@@ -32,7 +32,6 @@ export function html(strings: TemplateStringsArray, ...values: readonly Content[
   return new Html(markup);
 }
 
-/** The head and the body of a table. */
 export function tableContent(titles: readonly string[], rows: readonly Html[]): Html {
   return html`<thead>
       <tr>

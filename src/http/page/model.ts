@@ -35,7 +35,6 @@ export interface PageCluster {
   readonly sinceMs?: number | undefined;
   /** Sorted by severity, worst first. */
   readonly findings: readonly Finding[];
-  /** When the last doctor run finished. */
   readonly doctorRunMs: number | undefined;
   readonly backups: {
     /** The time of the newest verified backup that all of its stores have. */

@@ -193,7 +193,6 @@ function worstOf(
   return times.length === 0 ? undefined : choose(times);
 }
 
-/** @param linked the clusters that have a details section */
 function overview(sorted: readonly ClusterEntry[], linked: readonly ClusterEntry[]): Html {
   const tallies = VERDICT_ORDER.flatMap((verdict) => {
     const number = sorted.filter(({ cluster }) => cluster.verdict === verdict).length;

@@ -19,7 +19,6 @@ export interface ContentsQuery {
   readonly registry: string;
   readonly namespace: string;
   readonly keyring: Keyring;
-  /** The deletion of the namespace. */
   readonly deletion: Deletion;
   /** The last revision before it that can be read. */
   readonly revision: bigint;
@@ -27,7 +26,6 @@ export interface ContentsQuery {
 
 export interface DeletedGroup {
   readonly names: readonly string[];
-  /** The deletion of the first object. */
   readonly deletion: Deletion;
 }
 
@@ -151,7 +149,6 @@ class ContentsSearch {
     return [...ranges.values()];
   }
 
-  /** @returns undefined unless the key is that of an object in the namespace */
   #nameOf(key: Buffer): string | undefined {
     const { registry, namespace } = this.#query;
     if (!key.includes(`/${namespace}/`)) return undefined;
@@ -223,7 +220,6 @@ class LostObjects {
     return !this.#settled.has(name) && this.#deletedBy(name) !== undefined;
   }
 
-  /** Adds the next older state of an object. */
   add({ name, main, kind, counts }: ObjectState): void {
     if (this.#settled.has(name)) return;
     const by = this.#deletedBy(name);

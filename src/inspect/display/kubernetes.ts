@@ -31,7 +31,6 @@ export function isKubernetesProtobuf(value: Buffer): boolean {
 /** The API server's CBOR starts with the self-described CBOR tag (RFC 8949, 3.4.6). */
 const CBOR = Buffer.from([0xd9, 0xd9, 0xf7]);
 
-/** Whether the value justifies loading the object decoder. */
 export function mayBeObject(value: Buffer): boolean {
   return isKubernetesProtobuf(value) || startsWith(value, CBOR) || value[0] === 0x7b;
 }

@@ -23,7 +23,6 @@ export interface ShownValue {
   readonly kubernetes: KubernetesObject | undefined;
   /** The encryption provider, version and key name, such as `aescbc:v1:key1`. */
   readonly sealedBy: string | undefined;
-  /** Whether any part of the value is masked. */
   readonly masked: boolean;
   /** The lines are safe to print on a terminal. */
   readonly lines: readonly string[];

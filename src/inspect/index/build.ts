@@ -38,7 +38,6 @@ export interface BuildOptions {
   readonly scratch: Scratch;
   readonly signal: AbortSignal;
   readonly onProgress?: ((bytes: number) => void) | undefined;
-  /** Restricts the index to this key range. */
   readonly range?: KeyRange | undefined;
   /** Set by tests. */
   readonly runLength?: number | undefined;
@@ -177,7 +176,6 @@ class IndexWriter {
     return full;
   }
 
-  /** Writes the list and the footer. */
   async finish(): Promise<IndexCounts> {
     if (this.#used > 0) await this.#flushBlock();
     const listOffset = this.#bytes;

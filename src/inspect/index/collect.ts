@@ -36,7 +36,6 @@ export class RecordCollector {
   #chunk: Run | undefined;
   #spare: Run[] = [];
   #file: ScratchFile | undefined;
-  /** The length of each chunk in the file. */
   readonly #lengths: number[] = [];
   #unwritten = 0;
   /** Never rejects. */

@@ -212,7 +212,6 @@ export interface Sorter {
   sort(run: Run): Uint32Array;
 }
 
-/** @param capacity maximum number of items */
 function createSorter(capacity: number): Sorter {
   if (capacity > MAX_ITEMS) throw new Error(`a run of ${capacity} items exceeds the limit of ${MAX_ITEMS}`);
   const order = new Uint32Array(capacity);

@@ -27,7 +27,6 @@ export const HAS_LEASE = 0x08;
 export const HAS_HISTORY = 0x10;
 const KNOWN_FLAGS = TOMBSTONE | MORE | HAS_SUB | HAS_LEASE | HAS_HISTORY;
 
-/** A revision with the location of its record in the decoded snapshot. */
 export interface LocatedRevision extends KeyRevision {
   /** Offset of the record's key, which is the encoded revision. */
   readonly at: number;
@@ -40,7 +39,6 @@ export interface LocatedEntry {
   readonly revisions: readonly LocatedRevision[];
 }
 
-/** The backup that an index belongs to. */
 export interface IndexSubject {
   readonly id: string;
   /** The SHA-256 of the decoded snapshot, in hex. */

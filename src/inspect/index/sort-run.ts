@@ -21,7 +21,6 @@ const SUB_AT = 9;
 
 export interface Run {
   readonly bytes: Buffer;
-  /** Offset of each item. */
   readonly starts: Uint32Array;
   count: number;
   used: number;
@@ -34,11 +33,9 @@ export function createRun(capacity: number): Run {
 
 /** Offsets of a record in its leaf. */
 export interface ItemLocation {
-  /** The key of the record is a revision. */
   keyAt: number;
   recordAt: number;
   recordEnd: number;
-  /** Page of the leaf. */
   page: number;
   /** Added to the offsets above to get offsets in the page. Not 0 for an inline bucket, or a buffer with several pages. */
   base: number;

@@ -155,7 +155,6 @@ export class Instructions {
   readonly #groups = new Map<string, Group>();
   #isCut = false;
 
-  /** @param name of the object */
   add({ sentence, command }: Instruction, name: string): void {
     if (!this.#groups.has(sentence) && this.#groups.size === MAX_SENTENCES) {
       this.#isCut = true;

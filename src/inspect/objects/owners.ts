@@ -18,7 +18,6 @@ export interface SecretPlace {
 const OWNING_KINDS: ReadonlySet<string> = new Set(['Deployment', 'StatefulSet', 'DaemonSet', 'CronJob', 'Service']);
 const MAX_POSSIBLE_OWNERS = 1000;
 
-/** @returns undefined for a key that is not that of a Secret */
 export function secretPlaceOf(key: Buffer): SecretPlace | undefined {
   const [, registry, namespace] = /^(.*)\/secrets\/([^/]+)\/[^/]+$/u.exec(key.toString()) ?? [];
   return registry === undefined || namespace === undefined ? undefined : { registry, namespace };

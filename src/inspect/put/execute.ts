@@ -31,7 +31,6 @@ export interface ExecuteRequest {
 export interface ExecuteResult {
   /** One result per change, in the same order. */
   readonly puts: readonly Put[];
-  /** The error that stopped execution early. */
   readonly stopped: WardenError | undefined;
 }
 

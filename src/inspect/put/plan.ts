@@ -12,7 +12,6 @@ import { readValues, type UnreadValue, unreadValueOf } from '../values.ts';
 export interface Change {
   readonly kind: 'added' | 'changed';
   readonly entry: KeyEntry;
-  /** The revision to put back. */
   readonly revision: KeyRevision;
   /** The mod revision of the live key at planning time; 0n if the key did not exist. */
   readonly liveModRevision: bigint;
@@ -40,7 +39,6 @@ export interface Skipped {
 export interface PutPlan {
   /** The changes in key order. */
   readonly changes: readonly Change[];
-  /** Number of equal keys. */
   readonly same: number;
   /** The number of changes to API server keys, and how many of those keys have an encrypted value. */
   readonly kubernetes: { readonly keys: number; readonly encrypted: number };
@@ -50,7 +48,6 @@ export interface PutPlan {
   readonly own: number;
 }
 
-/** The result of one change. */
 export interface Put {
   readonly change: Change;
   /**

@@ -27,7 +27,6 @@ export interface LargestWriter {
   /** Where most of the writes went, as text: a Kubernetes kind or a key prefix. */
   readonly place: string;
   readonly bytes: number;
-  /** The bytes written by all writers together. */
   readonly totalBytes: number;
   /**
    * The period that the change log entries cover, in ms since the epoch. Undefined for live keys, which cover the time

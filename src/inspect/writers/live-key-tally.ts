@@ -44,7 +44,6 @@ export class LiveKeyTally {
     this.#groups.add(this.#origins.of(key, value).name, { keys, bytes, writes: versions * keys, writtenBytes: versions * bytes });
   }
 
-  /** Adds the tally of another key range. */
   addAll(other: LiveKeyTally): void {
     for (const { name, counts } of other.#groups.result().groups) this.#groups.add(name, counts);
   }

@@ -19,7 +19,6 @@ export function isApiObject(plain: Buffer): boolean {
   return plain[0] === BRACE || OBJECT_PREFIXES.some((prefix) => startsWith(plain, prefix));
 }
 
-/** The prefix of the values that a provider encrypts. */
 export function ciphertextPrefixOf(provider: Exclude<Provider, { kind: 'identity' }>): string {
   return `k8s:enc:${provider.kind}:${provider.kind === 'kms' ? provider.version : 'v1'}:${provider.name}:`;
 }

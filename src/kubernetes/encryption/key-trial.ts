@@ -33,7 +33,6 @@ class Group {
   readonly what: Pick<NeededKey, 'resource' | 'provider' | 'key' | 'keyId'>;
   /** The keys with this name, in the order in which the API server tries them. */
   readonly keys: readonly KeyProvider[];
-  /** The provider for new values. */
   readonly current: Provider | undefined;
   /** The KMS plugin, which alone can decrypt these values. */
   readonly plugin: Provider | undefined;
@@ -255,7 +254,6 @@ const SLASH = 0x2f;
 
 class ResourceNames {
   readonly #cache = new Map<string, string | undefined>();
-  /** The known API server prefixes. */
   readonly #registries = new Set([REGISTRY, OPENSHIFT_KUBERNETES]);
 
   /**

@@ -38,7 +38,6 @@ export function describeNeeds({ keys = [], configuration }: KubernetesNeeds): st
   return keys.map((key) => describeFault(key, configuration?.path) ?? describeNeed(key));
 }
 
-/** Describes only the keys that are missing or wrong. */
 export function describeFaults({ keys = [], configuration }: KubernetesNeeds): string[] {
   return keys.flatMap((key) => describeFault(key, configuration?.path) ?? []);
 }

@@ -63,7 +63,6 @@ export function metricsParser(): MetricsParser<MetricsReading> {
   });
 }
 
-/** @param labels the labels of the `etcd_server_id` series */
 export function serverIdIn(labels: string): string | undefined {
   return /server_id="([0-9a-f]+)"/.exec(labels)?.[1];
 }

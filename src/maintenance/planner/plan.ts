@@ -189,7 +189,6 @@ const DECISIONS: readonly (readonly [OperatorDecision, readonly Rule[]])[] = [
   ['program', ['foreign-snapshot']],
 ];
 
-/** Returns the most serious decision among the refusals. */
 function decisionOf(refusals: readonly Refusal[]): OperatorDecision {
   return DECISIONS.find(([, rules]) => refusals.some(({ rule }) => rules.includes(rule)))?.[0] ?? 'wait';
 }

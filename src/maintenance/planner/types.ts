@@ -76,7 +76,6 @@ export interface MemberState {
   readonly compacting: boolean;
   /** Undefined if the member's disk cannot be seen from this process. */
   readonly disk?: MemberDisk | undefined;
-  /** The number of keys, if the metrics show it. */
   readonly keys?: number | undefined;
   /** An estimate of the bytes in use for each version of a key. Undefined if neither keys nor revisions are known. */
   readonly bytesPerRecord?: number | undefined;
@@ -217,7 +216,6 @@ export interface MaintenanceHistory {
   readonly defrags: Readonly<Record<string, PastDefrag>>;
   /** When NOSPACE was last disarmed. Alarms of removed members do not count. */
   readonly disarmedMs: number | undefined;
-  /** The last failed round, and the number of consecutive failures. */
   readonly failure: { readonly atMs: number; readonly count: number; readonly rule: string; readonly reason: string } | undefined;
   /** The last member whose defragmentation ended its process, or filled its disk. `file` is the copy that filled the disk. */
   readonly ended?: { readonly atMs: number; readonly member: string; readonly file?: string | undefined } | undefined;

@@ -62,7 +62,6 @@ export function isRecoveryRequest(request: RoundRequest): boolean {
   return request.kind === 'routine' || (request.kind === 'defrag' && request.members === 'all' && !request.worthwhile);
 }
 
-/** Whether an operator has confirmed the defragmentation. */
 export function isConfirmed({ request }: Pick<View, 'request'>): boolean {
   return request.kind === 'defrag' && request.yes;
 }

@@ -63,7 +63,6 @@ export const DEFAULT_TIMINGS: StepTimings = {
  */
 export type StepOutcome = ActionResult | { readonly stale: string; readonly elsewhere?: boolean };
 
-/** Creates the error for an unexpected result, which ends the round. */
 export function unexpectedResult(message: string, hint: string, cause?: unknown): WardenError {
   return new WardenError('surprise', message, { hint, cause });
 }

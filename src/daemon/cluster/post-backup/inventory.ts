@@ -22,7 +22,6 @@ const INVENTORY_WAIT_MS = 60_000;
 interface InventoryPorts {
   /** Returns the ID of the running cluster, if it took part in a recovery. */
   readonly relatedClusterId: () => string | undefined;
-  /** Returns the newest change that the recorder has uploaded. */
   readonly uploaded: () => StoredChange | undefined;
   /** Receives each inventory that no backup has outdated. */
   readonly onCurrent: (inventory: BackupInventory) => void;

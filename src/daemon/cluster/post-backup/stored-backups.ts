@@ -6,7 +6,6 @@ import type { ErrorCode, ErrorDetails } from '../../../errors.ts';
 import { timeOfId } from '../../../format/ids.ts';
 
 export interface StoredBackups {
-  /** The latest inventory of the stores. */
   readonly inventory: BackupInventory | undefined;
   /** Why the last inventory job failed as a whole. */
   readonly listingError?: Failure | undefined;
@@ -26,7 +25,6 @@ export const NOTHING_STORED: StoredBackups = {
   disagreement: undefined,
 };
 
-/** Adds a backup that is not in an inventory yet. */
 export function withBackup(before: StoredBackups, result: BackupResult, backup: InventoryBackup): StoredBackups {
   return {
     inventory: before.inventory,

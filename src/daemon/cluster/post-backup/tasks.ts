@@ -124,7 +124,6 @@ export class PostBackupTasks {
     this.#sweep.markDue();
   }
 
-  /** Adds a backup that is not in an inventory yet. */
   backupTaken(result: BackupResult, backup: InventoryBackup): void {
     this.#inventory.addBackup(result, backup);
     this.#copies.noteSlowStores(result);

@@ -131,7 +131,6 @@ export function pastCutOf(step: CutStep, revision: bigint, before: ClusterState,
   };
 }
 
-/** Returns the bytes that each member has freed. */
 function gainsOf(before: ClusterState, after: ClusterState, writtenBytes: number): { readonly id: string; readonly bytes: number }[] {
   return after.members.flatMap(({ id, reachable, dbSizeInUse }) => {
     const earlier = before.members.find((member) => member.id === id);

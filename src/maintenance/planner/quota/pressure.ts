@@ -57,7 +57,6 @@ export function fullestOf<Member extends Sized>(members: readonly Member[]): (Us
   return usages.sort((a, b) => b.inUseBytes / b.quotaBytes - a.inUseBytes / a.quotaBytes)[0];
 }
 
-/** Returns the pressure on the fullest of these members. */
 export function pressureOf(members: readonly MemberState[], state: ClusterState): Pressure | undefined {
   const fullest = fullestOf(members.filter(({ reachable }) => reachable));
   if (fullest === undefined) return undefined;
@@ -103,7 +102,6 @@ export function hasHistoryWorthCutting({ inUseBytes, liveBytes, quotaBytes, doub
   return inUseBytes - liveBytes >= Math.max(MIN_HISTORY_SHARE * quotaBytes, uncertainBytes);
 }
 
-/** Whether the last compaction was made for the quota. */
 export function isLimitedByQuota({ past: { cut }, compactRevision = 0n }: Pick<ClusterState, 'past' | 'compactRevision'>): boolean {
   return cut !== undefined && cut.revision === compactRevision;
 }
