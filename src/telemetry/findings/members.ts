@@ -1,12 +1,30 @@
 /** The findings about members, their leadership and their recovery. */
 import { actWithNote } from './remedy.ts';
-import type { FindingRow, FindingText } from './types.ts';
+import type { Behavior, FindingRow, FindingText } from './types.ts';
 
 /** The text of `no-quorum` if no member responds. The code stays, because alerts match on it. */
 export const UNREACHED_TEXT = {
   title: 'cannot reach etcd from here',
   why: 'Backups and maintenance from this host have stopped. etcd may be down, or only the members at these endpoints.',
 } satisfies Partial<FindingText>;
+
+const OF_ABSENT_MEMBER = {
+  scope: 'cluster',
+  foundBy: 'probe-then-doctor',
+  needs: ['quorum'],
+  standby: true,
+  notify: 'if-lasting',
+  alert: 'active-daemon',
+} as const satisfies Behavior;
+
+const OF_MEMBER_DISK = {
+  scope: 'host',
+  foundBy: 'doctor',
+  needs: ['every-voter', 'member-disks'],
+  standby: true,
+  notify: 'soon',
+  alert: 'any-daemon',
+} as const satisfies Behavior;
 
 export const MEMBER_FINDINGS = {
   'no-quorum': {
@@ -66,42 +84,21 @@ export const MEMBER_FINDINGS = {
     title: 'one more failure will cause a loss of quorum',
     why: 'Only as many members are healthy as quorum requires. If one of them fails or restarts, etcd rejects writes.',
     ...actWithNote('Start the missing member, or replace it: docs/guides/members.md.', 'Do not restart any other member until then.'),
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'probe-then-doctor',
-      needs: ['quorum'],
-      standby: true,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_ABSENT_MEMBER,
   },
   'member-down': {
     verdict: 'warn',
     title: 'a member is down',
     why: 'The cluster is available, but tolerates fewer failures.',
     act: 'Start the member, or replace it: docs/guides/members.md.',
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'probe-then-doctor',
-      needs: ['quorum'],
-      standby: true,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_ABSENT_MEMBER,
   },
   'member-unstarted': {
     verdict: 'warn',
     title: 'a member was added, but never started',
     why: "A voter counts toward quorum as soon as it is added, so it reduces the cluster's fault tolerance until it is running.",
     act: 'Start the member, or remove it.',
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'probe-then-doctor',
-      needs: ['quorum'],
-      standby: true,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_ABSENT_MEMBER,
   },
   'foreign-member': {
     verdict: 'bad',
@@ -147,14 +144,7 @@ export const MEMBER_FINDINGS = {
     title: 'a removed member is still running',
     why: 'The member serves stale data and receives no writes.',
     act: 'Stop etcd on that member, and move its data directory aside.',
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'probe-then-doctor',
-      needs: ['quorum'],
-      standby: true,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_ABSENT_MEMBER,
   },
   'learner-left': {
     verdict: 'warn',
@@ -231,14 +221,7 @@ export const MEMBER_FINDINGS = {
     title: "a member's disk has no room for the next WAL files",
     why: 'etcd exits if it cannot allocate a WAL file. Neither compaction nor defragmentation shrinks the WAL.',
     act: "Free up space on the disk, or enlarge it. If `member/wal` fills it, lower etcd's `--snapshot-count`. Never delete WAL files.",
-    behavior: {
-      scope: 'host',
-      foundBy: 'doctor',
-      needs: ['every-voter', 'member-disks'],
-      standby: true,
-      notify: 'soon',
-      alert: 'any-daemon',
-    },
+    behavior: OF_MEMBER_DISK,
   },
   'member-disk-filling': {
     verdict: 'warn',
@@ -246,14 +229,7 @@ export const MEMBER_FINDINGS = {
     title: "a member's disk is filling up",
     why: 'etcd exits when its disk is full. It keeps all WAL files since its last raft snapshot, whatever the size of the database.',
     act: "Free up space on the disk, or enlarge it. If `member/wal` fills it, lower etcd's `--snapshot-count`. Never delete WAL files.",
-    behavior: {
-      scope: 'host',
-      foundBy: 'doctor',
-      needs: ['every-voter', 'member-disks'],
-      standby: true,
-      notify: 'soon',
-      alert: 'any-daemon',
-    },
+    behavior: OF_MEMBER_DISK,
   },
   'file-limit-near': {
     verdict: 'warn',

@@ -1,4 +1,22 @@
-import type { FindingRow } from './types.ts';
+import type { Behavior, FindingRow } from './types.ts';
+
+const OF_DATABASE_SIZE = {
+  scope: 'cluster',
+  foundBy: 'doctor',
+  needs: ['quorum', 'database-sizes'],
+  standby: false,
+  notify: 'if-lasting',
+  alert: 'active-daemon',
+} as const satisfies Behavior;
+
+const OF_BLOCKED_DEFRAG = {
+  scope: 'cluster',
+  foundBy: 'maintenance',
+  needs: ['every-voter', 'database-sizes'],
+  standby: false,
+  notify: 'if-lasting',
+  alert: 'active-daemon',
+} as const satisfies Behavior;
 
 /** Only those about the disk of a member need every voter: the members that run decide whether etcd accepts writes. */
 export const QUOTA_FINDINGS = {
@@ -22,42 +40,21 @@ export const QUOTA_FINDINGS = {
     title: 'a member has almost reached its quota',
     why: 'When the database reaches the quota, etcd rejects writes.',
     act: 'Run `etcd-warden defrag --all`, delete unneeded keys, or raise the quota.',
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'doctor',
-      needs: ['quorum', 'database-sizes'],
-      standby: false,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_DATABASE_SIZE,
   },
   'quota-soon': {
     verdict: 'warn',
     title: 'a member will reach its quota soon',
     why: 'When the database reaches the quota, etcd rejects writes.',
     act: 'Delete unneeded keys, or raise `--quota-backend-bytes`.',
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'doctor',
-      needs: ['quorum', 'database-sizes'],
-      standby: false,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_DATABASE_SIZE,
   },
   'full-of-data': {
     verdict: 'warn',
     title: 'the database is nearly full, and defragmentation alone will not help',
     why: 'Keys and their history occupy almost the entire file, so only less data or a larger quota frees up space.',
     act: 'Keep less history (`maintenance.keep`), delete keys, or raise the quota.',
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'doctor',
-      needs: ['quorum', 'database-sizes'],
-      standby: false,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_DATABASE_SIZE,
   },
   'live-data-grows': {
     verdict: 'warn',
@@ -95,69 +92,34 @@ export const QUOTA_FINDINGS = {
     title: 'a nearly full database needs defragmentation',
     why: 'etcd counts free space inside the database file toward the quota, and only defragmentation reclaims that space.',
     act: 'Run `etcd-warden defrag`, or let the daemon do it (`maintenance.enabled`).',
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'doctor',
-      needs: ['quorum', 'database-sizes'],
-      standby: false,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_DATABASE_SIZE,
   },
   'defrag-lacks-space': {
     verdict: 'warn',
     title: "a member's disk has no room for a defragmentation",
     why: 'A defragmentation writes a second copy of the database. Without it, the database cannot shrink, and NOSPACE cannot be cleared.',
     act: "Free space on the member's disk, or enlarge it. Never delete WAL files.",
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'maintenance',
-      needs: ['every-voter', 'database-sizes'],
-      standby: false,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_BLOCKED_DEFRAG,
   },
   'defrag-paused': {
     verdict: 'bad',
     title: 'a failed defragmentation may have left member/snap/db.tmp.* on a full disk',
     why: 'etcd exits when it cannot write to its disk. The daemon defragments no member until it sees room there, or a manual `defrag` succeeds.',
     act: "On the member's host, delete `member/snap/db.tmp.*` in the data directory, and make room for a second copy of the database. Then run `etcd-warden defrag --member NAME`.",
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'maintenance',
-      needs: ['every-voter', 'database-sizes'],
-      standby: false,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_BLOCKED_DEFRAG,
   },
   'no-compaction': {
     verdict: 'warn',
     title: 'the key history is never compacted',
     why: 'etcd keeps every revision of every key until it is compacted, so the database grows until it reaches the quota.',
     act: 'Let the daemon compact (`maintenance.enabled`), or start etcd with `--auto-compaction-retention`.',
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'doctor',
-      needs: ['quorum', 'database-sizes'],
-      standby: false,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_DATABASE_SIZE,
   },
   'quota-large': {
     verdict: 'warn',
     title: 'the quota is larger than etcd recommends',
     why: 'etcd recommends at most 8 GiB: with more data, adding or replacing a member and restoring take longer, and etcd can become slower.',
     act: 'Keep the database small: delete unneeded keys, or move some clients to another cluster.',
-    behavior: {
-      scope: 'cluster',
-      foundBy: 'doctor',
-      needs: ['quorum', 'database-sizes'],
-      standby: false,
-      notify: 'if-lasting',
-      alert: 'active-daemon',
-    },
+    behavior: OF_DATABASE_SIZE,
   },
 } as const satisfies Readonly<Record<string, FindingRow>>;
