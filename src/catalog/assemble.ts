@@ -5,7 +5,7 @@ import { dataKey } from '../format/object-keys.ts';
 import { parseLegacyDisagreement } from '../format/stored-texts.ts';
 import { isKnownTo, type Succession } from '../format/succession.ts';
 import type { Acceptance, Manifest, Proof, StoredCheck } from '../format/types.ts';
-import { maximum, pushAll } from '../util/values.ts';
+import { getOrCreate, maximum, pushAll } from '../util/values.ts';
 import { lastingDrillKeysOf, type LocatedCheck, locatedChecksOf, recordedDrillsOf, verdictOf } from './checks.ts';
 import { decodeFact, type GenerationFact } from './generations/facts.ts';
 import { sortIntoGenerations } from './generations/generations.ts';
@@ -283,10 +283,9 @@ function upgradeAmong(manifests: readonly Manifest[]): Upgrade {
 function namedMembersOf(manifests: readonly Manifest[]): ReadonlyMap<string, ReadonlySet<string>> {
   const named = new Map<string, Set<string>>();
   for (const manifest of manifests) {
-    const names = named.get(manifest.lineage) ?? new Set();
+    const names = getOrCreate(named, manifest.lineage, () => new Set<string>());
     for (const name of holdersOf(manifest, manifest.proof)) names.add(name);
     for (const name of manifest.disagreement?.members ?? []) names.add(name);
-    named.set(manifest.lineage, names);
   }
   return named;
 }

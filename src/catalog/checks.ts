@@ -1,5 +1,6 @@
 /** Decides what the recorded results of `verify` and of drills say about each copy of a backup. */
 import type { StoredCheck, StoreIdentity } from '../format/types.ts';
+import { getOrCreate } from '../util/values.ts';
 import type { FoundCheck, StoreScan } from './scan.ts';
 import { isSameDirectory } from './store-identity.ts';
 import type { Catalog, Copy, RecordedDrill } from './types.ts';
@@ -19,9 +20,8 @@ export function locatedChecksOf(scans: readonly StoreScan[]): LocatedCheck[] {
   const located: LocatedCheck[] = [];
   for (const { store, checks } of scans) {
     for (const found of checks) {
-      const holders = holdersByKey.get(found.key) ?? [];
+      const holders = getOrCreate(holdersByKey, found.key, () => []);
       holders.push(store);
-      holdersByKey.set(found.key, holders);
       located.push({ holder: store, holders, ...found });
     }
   }

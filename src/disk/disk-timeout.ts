@@ -8,6 +8,7 @@ import { dirname } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { Semaphore } from '../util/semaphore.ts';
 import { formatDurationShort } from '../util/units.ts';
+import { getOrCreate } from '../util/values.ts';
 import { awaitStore } from './awaited-stores.ts';
 
 /** A sync is slow while other processes write. The kernel also reports a hung task after this time. */
@@ -131,8 +132,7 @@ export function markDisksHung(directories: readonly string[]): void {
 
 /** Registers a directory, so that all files below it count as one disk. */
 export function registerDisk(directory: string, store?: string): void {
-  const disk = disks.get(directory) ?? newDisk(directory);
-  disks.set(directory, disk);
+  const disk = getOrCreate(disks, directory, () => newDisk(directory));
   if (store === undefined) return;
   disk.store = store;
   disk.threads ??= new ThreadLimit(MAX_CALLS_PER_STORE);
@@ -148,8 +148,7 @@ export function registerResolvedPath(directory: string, resolved: string): void 
  * that serves many clusters.
  */
 export function serializeDiskCalls(directory: string, device: string): void {
-  let disk = disksByDevice.get(device);
-  if (disk === undefined) disksByDevice.set(device, (disk = { ...newDisk(directory), threads: new ThreadLimit(1) }));
+  const disk = getOrCreate(disksByDevice, device, () => ({ ...newDisk(directory), threads: new ThreadLimit(1) }));
   disks.set(directory, disk);
 }
 

@@ -1,5 +1,6 @@
 /** Describes protobuf messages, and splits them into their fields. */
 import { BYTES, readBytes, readFields, skipValue } from '../mvcc/protobuf.ts';
+import { getOrCreate } from '../util/values.ts';
 import table from './fields.json' with { type: 'json' };
 
 /** A protobuf message, and how it maps to JSON. */
@@ -55,17 +56,13 @@ function findMessage(ownPackage: string, name: string): Message | undefined {
     const line = linesOf(packageName).get(name);
     if (line === undefined) continue;
     const id = `${packageName}.${name}`;
-    const message = messages.get(id) ?? parseMessage(packageName, line);
-    messages.set(id, message);
-    return message;
+    return getOrCreate(messages, id, () => parseMessage(packageName, line));
   }
   return undefined;
 }
 
 function linesOf(packageName: string): ReadonlyMap<string, string> {
-  const known = lines.get(packageName) ?? new Map(FIELDS[packageName]?.map((line) => [line.split(' ', 1)[0] ?? '', line]));
-  lines.set(packageName, known);
-  return known;
+  return getOrCreate(lines, packageName, () => new Map(FIELDS[packageName]?.map((line) => [line.split(' ', 1)[0] ?? '', line])));
 }
 
 function parseMessage(ownPackage: string, line: string): Message {

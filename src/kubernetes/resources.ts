@@ -1,4 +1,5 @@
 import { closest } from '../util/suggestions.ts';
+import { getOrCreate } from '../util/values.ts';
 import { listOf, objectOrEmpty } from './json.ts';
 import type { JsonObject, Resource, StoredObject } from './types.ts';
 import { type Row, TABLE } from './resources-table.ts';
@@ -184,13 +185,8 @@ const indexes = new WeakMap<readonly Resource[], ReadonlyMap<string, Resource>>(
 
 /** The index is cached, because it is used for many keys. */
 function pathsOf(all: readonly Resource[]): ReadonlyMap<string, Resource> {
-  let index = indexes.get(all);
-  if (index === undefined) {
-    // If several resources share a path, the first wins.
-    index = new Map(all.toReversed().map((resource) => [resource.path, resource]));
-    indexes.set(all, index);
-  }
-  return index;
+  // If several resources share a path, the first wins.
+  return getOrCreate(indexes, all, () => new Map(all.toReversed().map((resource) => [resource.path, resource])));
 }
 
 /** The API server treats `registry` and `/registry/` as the same prefix. */

@@ -4,7 +4,7 @@
  */
 import { readlink } from 'node:fs/promises';
 import { isAbsolute, join, resolve, sep } from 'node:path';
-import { unshiftAll } from './values.ts';
+import { getOrCreate, unshiftAll } from './values.ts';
 import { isErrno } from './errno.ts';
 import { isShare, type Mount, mountOf } from './mounts.ts';
 import { raceTimeout } from './timeouts.ts';
@@ -61,8 +61,7 @@ export async function tracePath(
 }
 
 async function lookUp(path: string): Promise<Lookup> {
-  const running = runningLookups.get(path) ?? readLink(path).finally(() => runningLookups.delete(path));
-  runningLookups.set(path, running);
+  const running = getOrCreate(runningLookups, path, () => readLink(path).finally(() => runningLookups.delete(path)));
   return raceTimeout(LOOKUP_TIMEOUT_MS, undefined, () => running).catch((): Lookup => ({ kind: 'unknown' }));
 }
 

@@ -1,3 +1,5 @@
+import { getOrCreate } from './values.ts';
+
 /** Limits the number of concurrent calls. Further calls wait in a queue. */
 export class Semaphore {
   #free: number;
@@ -44,8 +46,6 @@ export class Semaphore {
 export function semaphoresByName(count: number): (name: string) => Semaphore {
   const known = new Map<string, Semaphore>();
   return (name) => {
-    const semaphore = known.get(name) ?? new Semaphore(count);
-    known.set(name, semaphore);
-    return semaphore;
+    return getOrCreate(known, name, () => new Semaphore(count));
   };
 }

@@ -1,6 +1,5 @@
 /** Tests, comparisons and small operations on plain values that the standard library lacks. */
 
-/** Tests and comparisons of plain values that the standard library lacks. */
 export function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
@@ -42,6 +41,19 @@ export function nullable(fields: Readonly<Record<string, unknown>>): Record<stri
 
 export function startsWith(bytes: Buffer, prefix: Buffer): boolean {
   return bytes.length >= prefix.length && bytes.compare(prefix, 0, prefix.length, 0, prefix.length) === 0;
+}
+
+/** Returns the value of `key`. An absent one is created and stored first. */
+export function getOrCreate<Key, Value>(
+  map: { get(key: Key): Value | undefined; set(key: Key, value: Value): unknown },
+  key: Key,
+  create: () => Value,
+): Value {
+  const known = map.get(key);
+  if (known !== undefined) return known;
+  const created = create();
+  map.set(key, created);
+  return created;
 }
 
 // Replacements for spreading an array into a call, which overflows the stack at some 120 000 elements.

@@ -19,7 +19,7 @@ import type { Signer } from '../../format/signatures.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { pushAll } from '../../util/values.ts';
+import { getOrCreate, pushAll } from '../../util/values.ts';
 import { isErrno } from '../../util/errno.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
 import { Semaphore, semaphoresByName } from '../../util/semaphore.ts';
@@ -241,9 +241,7 @@ export class Uploads {
   async send(): Promise<void> {
     await Promise.all(
       this.#options.stores.map((store) => {
-        const running = this.#sending.get(store) ?? this.#sendTo(store).finally(() => this.#sending.delete(store));
-        this.#sending.set(store, running);
-        return running;
+        return getOrCreate(this.#sending, store, () => this.#sendTo(store).finally(() => this.#sending.delete(store)));
       }),
     );
   }

@@ -9,6 +9,7 @@ import { readAhead } from '../../store/read/read-ahead.ts';
 import { release } from '../../store/release-buffer.ts';
 import type { Store } from '../../store/types.ts';
 import { command } from '../../util/quote.ts';
+import { getOrCreate } from '../../util/values.ts';
 import type { TimeMark } from '../point-in-time.ts';
 import { completeEntries, readEntries, type SegmentEntry } from './frames.ts';
 import type { StoredSegment } from './segments.ts';
@@ -101,8 +102,7 @@ const digests = new WeakMap<Trust, Map<string, string>>();
  * @throws WardenError `not-signed`
  */
 async function readTrustedDigest(store: SegmentCopy, segment: StoredSegment, trust: Trust, options: ReadSegmentOptions): Promise<string> {
-  const known = digests.get(trust) ?? new Map<string, string>();
-  digests.set(trust, known);
+  const known = getOrCreate(digests, trust, () => new Map<string, string>());
   const name = `${store.name}/${segment.key}`;
   const digest = known.get(name) ?? (await readSignedDigest(store, segment, trust.keys, options));
   if (digest === undefined)

@@ -1,4 +1,5 @@
 import type { ClusterConfig } from '../../config/types.ts';
+import { getOrCreate } from '../../util/values.ts';
 import { parseEndpoint } from '../transport/endpoint.ts';
 import type { ClusterAccess } from '../types.ts';
 
@@ -6,12 +7,7 @@ import type { ClusterAccess } from '../types.ts';
 const accessCache = new WeakMap<ClusterConfig, ClusterAccess>();
 
 export function accessOf(cluster: ClusterConfig): ClusterAccess {
-  let access = accessCache.get(cluster);
-  if (access === undefined) {
-    access = toAccess(cluster);
-    accessCache.set(cluster, access);
-  }
-  return access;
+  return getOrCreate(accessCache, cluster, () => toAccess(cluster));
 }
 
 /** Restricts the access to the given endpoints, whether they are configured or discovered. */

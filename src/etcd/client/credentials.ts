@@ -7,6 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { withTimeout } from '../../util/timeouts.ts';
+import { getOrCreate } from '../../util/values.ts';
 import { Channel, type Codec } from '../transport/channel.ts';
 import { ALARM, AUTHENTICATE, STATUS, TXN } from '../transport/codecs.ts';
 import { type Endpoint, parseEndpoint } from '../transport/endpoint.ts';
@@ -30,12 +31,7 @@ const credentialsCache = new WeakMap<ClusterAccess, Credentials>();
 
 /** @throws WardenError `config-invalid` */
 export function credentialsOf(access: ClusterAccess): Credentials {
-  let credentials = credentialsCache.get(access);
-  if (credentials === undefined) {
-    credentials = new Credentials(access);
-    credentialsCache.set(access, credentials);
-  }
-  return credentials;
+  return getOrCreate(credentialsCache, access, () => new Credentials(access));
 }
 
 export interface LoginOptions {

@@ -2,6 +2,7 @@
  * Detects whether an address is a load balancer (`etcd gateway`, HAProxy, a Kubernetes Service). Each new connection
  * may then reach a different member, so calls for a specific member must not use that address.
  */
+import { getOrCreate } from '../../util/values.ts';
 import { withMember } from '../client/member-client.ts';
 import type { ClusterAccess, ListedMember } from '../types.ts';
 
@@ -29,8 +30,7 @@ export async function detectLoadBalancer(
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
   if (listed.length < 2 || advertises(member, endpoint)) return false;
-  const cache = caches.get(access) ?? new Map<string, CacheEntry>();
-  caches.set(access, cache);
+  const cache = getOrCreate(caches, access, () => new Map<string, CacheEntry>());
   const cached = cache.get(endpoint);
   if (cached !== undefined && performance.now() - cached.atMs < CACHE_TTL_MS) return cached.balances;
   const ids = await Promise.all(Array.from({ length: PROBE_CONNECTIONS }, () => fetchMemberId(access, endpoint, signal)));

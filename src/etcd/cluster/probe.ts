@@ -20,7 +20,7 @@ import { isProxyList, MemberClient } from '../client/member-client.ts';
 import { compareWithKnown, refuseSeparateClusters } from './separate-clusters.ts';
 import { hasLeader, isVoter, labelOf, leaderOf, onlyLearnersNote, partitionedIn } from './cluster-view.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
-import { orUndefined, pushAll } from '../../util/values.ts';
+import { getOrCreate, orUndefined, pushAll } from '../../util/values.ts';
 import { clusterText, memberText } from '../../util/names.ts';
 import { abortAfter, isTimeUp, raceTimeout, withTimeout } from '../../util/timeouts.ts';
 import { detectDivergence } from './divergence-probe.ts';
@@ -291,12 +291,7 @@ class ClusterProbe {
   }
 
   #client(url: string): MemberClient {
-    let client = this.#clients.get(url);
-    if (client === undefined) {
-      client = new MemberClient(this.#access, url);
-      this.#clients.set(url, client);
-    }
-    return client;
+    return getOrCreate(this.#clients, url, () => new MemberClient(this.#access, url));
   }
 
   async #fetchStatus(url: string): Promise<MemberStatus | Error> {
@@ -350,9 +345,7 @@ class ClusterProbe {
       this.#reads.set(endpoint, result);
       return typeof result === 'number';
     };
-    const pending = this.#pendingReads.get(endpoint) ?? read();
-    this.#pendingReads.set(endpoint, pending);
-    return pending;
+    return getOrCreate(this.#pendingReads, endpoint, () => read());
   }
 
   async #chooseCluster(responded: readonly MemberStatus[]): Promise<bigint> {

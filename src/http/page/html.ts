@@ -1,5 +1,6 @@
 /** Builds HTML. All text goes through {@link escapeText}, because names, keys, paths and errors can contain anything. */
 import type { Verdict } from '../../doctor/types.ts';
+import { getOrCreate } from '../../util/values.ts';
 
 /** Markup that needs no escaping. */
 export class Html {
@@ -22,11 +23,7 @@ const templateCache = new WeakMap<TemplateStringsArray, readonly string[]>();
 
 /** Escapes every value except Html. Always quote attributes, because their values are escaped the same way. */
 export function html(strings: TemplateStringsArray, ...values: readonly Content[]): Html {
-  let parts = templateCache.get(strings);
-  if (parts === undefined) {
-    parts = strings.map((part) => part.replaceAll(/\s*\n\s*/g, '\n'));
-    templateCache.set(strings, parts);
-  }
+  const parts = getOrCreate(templateCache, strings, () => strings.map((part) => part.replaceAll(/\s*\n\s*/g, '\n')));
   let markup = parts[0]!;
   for (let index = 0; index < values.length; index += 1) markup += markupOf(values[index]) + parts[index + 1]!;
   return new Html(markup);

@@ -8,6 +8,7 @@ import type { Instruction } from '../../kubernetes/manifest-draft.ts';
 import type { KubernetesObject, Pod } from '../../kubernetes/objects.ts';
 import { isBuiltInGroup } from '../../kubernetes/resources.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
+import { getOrCreate } from '../../util/values.ts';
 
 /** Dependencies come first. */
 const FIRST = [
@@ -160,8 +161,7 @@ export class Instructions {
       this.#isCut = true;
       return;
     }
-    const group = this.#groups.get(sentence) ?? { count: 0, names: [], commands: [] };
-    this.#groups.set(sentence, group);
+    const group = getOrCreate(this.#groups, sentence, () => ({ count: 0, names: [], commands: [] }));
     group.count += 1;
     if (group.names.length < MAX_NAMES) group.names.push(name);
     if (command === undefined) return;

@@ -6,6 +6,7 @@ import { type ObjectManifest, manifestOf, toYaml } from '../../kubernetes/manife
 import { isFinishedOperation, isRestoreRequest } from '../../kubernetes/apply-warnings.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
 import { yamlComment } from '../../kubernetes/yaml.ts';
+import { getOrCreate } from '../../util/values.ts';
 import { plural } from '../../util/words.ts';
 import type { DiffSide } from '../diff.ts';
 import { readValues } from '../values.ts';
@@ -145,8 +146,7 @@ class OmittedObjects {
   readonly #kinds = new Map<string, number>();
 
   add(reason: string, name: string): void {
-    const entry = this.#named.get(reason) ?? { count: 0, names: [] };
-    this.#named.set(reason, entry);
+    const entry = getOrCreate(this.#named, reason, () => ({ count: 0, names: [] }));
     entry.count += 1;
     if (entry.names.length < MAX_NAMES) entry.names.push(name);
   }

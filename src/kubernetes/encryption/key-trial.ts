@@ -5,7 +5,7 @@
 import type { NeededKey } from '../../format/types.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { BYTES, readBytes, readFields, skipValue } from '../../mvcc/protobuf.ts';
-import { startsWith } from '../../util/values.ts';
+import { getOrCreate, startsWith } from '../../util/values.ts';
 import { OPENSHIFT_KUBERNETES, REGISTRY, resourceOfDefaultKey, resourceOfKey, RESOURCES } from '../resources.ts';
 import type { Resource } from '../types.ts';
 import { type EncryptionConfiguration, encrypts, type Provider, providersFor } from './configuration.ts';
@@ -185,12 +185,7 @@ export class KeyTrial {
   #groupOf(identity: string, describe: () => GroupFields): Group {
     const isFull = this.#groups.size >= MAX_GROUPS && !this.#groups.has(identity);
     const name = isFull ? 'others' : identity;
-    let group = this.#groups.get(name);
-    if (group === undefined) {
-      group = new Group(isFull ? { what: { resource: 'others', provider: 'several' } } : describe());
-      this.#groups.set(name, group);
-    }
-    return group;
+    return getOrCreate(this.#groups, name, () => new Group(isFull ? { what: { resource: 'others', provider: 'several' } } : describe()));
   }
 }
 

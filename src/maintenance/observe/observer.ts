@@ -16,7 +16,7 @@ import { ownKey, ownRange } from '../../etcd/kv/own-keys.ts';
 import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { minimum } from '../../util/values.ts';
+import { getOrCreate, minimum } from '../../util/values.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { PartitionTimer } from '../partition-timer.ts';
 import { hasBacklog, isKubernetesCompacting } from '../planner/compactor.ts';
@@ -171,17 +171,11 @@ function disagreementOf(view: ClusterView, recorded: RecordedDifference | 'unkno
 }
 
 function withShortTimeouts(access: ClusterAccess): ClusterAccess {
-  let cached = shortTimeoutAccesses.get(access);
-  if (cached === undefined) {
-    const { requestTimeoutMs, dialTimeoutMs } = access;
-    cached = {
-      ...access,
-      requestTimeoutMs: Math.min(requestTimeoutMs, CALL_TIMEOUT_MS),
-      dialTimeoutMs: Math.min(dialTimeoutMs, CALL_TIMEOUT_MS),
-    };
-    shortTimeoutAccesses.set(access, cached);
-  }
-  return cached;
+  return getOrCreate(shortTimeoutAccesses, access, () => ({
+    ...access,
+    requestTimeoutMs: Math.min(access.requestTimeoutMs, CALL_TIMEOUT_MS),
+    dialTimeoutMs: Math.min(access.dialTimeoutMs, CALL_TIMEOUT_MS),
+  }));
 }
 
 /** With quorum, reads the alarms from the leader or one other voter. Otherwise takes them from the statuses of all members. */
