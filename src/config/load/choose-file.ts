@@ -6,10 +6,11 @@ import { isDenied, permissionHint, SUDO_HINT } from '../../util/permission.ts';
 import { command } from '../../util/quote.ts';
 import { envNameOfFlag, type Origin } from '../options/option.ts';
 import { OPTIONS } from '../options/table.ts';
+import type { LoadContext } from './context.ts';
 import { DEFAULT_FILE } from './default-file.ts';
-import { type FileAccess, readFailure } from './file-access.ts';
+import { readFailure } from './file-access.ts';
 import type { Environment, Flags } from './given-values.ts';
-import { type ConfigProblem, maskCredentials, unreadable } from './problems.ts';
+import { maskCredentials, unreadable } from './problems.ts';
 import type { FileContent, FileSection } from './yaml-file.ts';
 
 export interface ChosenFile {
@@ -17,15 +18,6 @@ export interface ChosenFile {
   readonly path: string;
   /** Undefined if the file is unreadable, which has already been reported. */
   readonly text: string | undefined;
-}
-
-interface LoadContext {
-  readonly flags: Flags;
-  readonly env: Environment;
-  readonly cwd: string;
-  readonly files: FileAccess;
-  readonly problems: ConfigProblem[];
-  readonly warnings: string[];
 }
 
 /** Uses `--config`, else `ETCD_WARDEN_CONFIG`, else {@link DEFAULT_FILE} if it exists and no flag specifies a cluster or store. */

@@ -3,28 +3,18 @@ import { pushAll } from '../../util/values.ts';
 import { howToMakePrivate } from '../../util/permission.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import { azureEndpoint, isGoogleEndpoint } from '../formats/store-address.ts';
-import { envName, envNameOfFlag, flagName, type Option, type Origin } from '../options/option.ts';
+import { envName, envNameOfFlag, flagName, type Origin } from '../options/option.ts';
 import { STORE_TYPES, type StoreType } from '../options/store.ts';
 import { OPTIONS, WATCHED } from '../options/table.ts';
 import { protectionVariablesOf } from '../protection.ts';
 import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
 import type { ChosenFile } from './choose-file.ts';
+import type { LoadContext } from './context.ts';
 import { DEFAULT_FILE } from './default-file.ts';
-import type { FileAccess } from './file-access.ts';
-import { type Environment, type Flags, givenNames, INSECURE_TRANSPORT } from './given-values.ts';
+import { type Environment, givenNames, INSECURE_TRANSPORT } from './given-values.ts';
 import type { ConfigError, ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
 import type { FileContent } from './yaml-file.ts';
-
-interface LoadContext {
-  readonly flags: Flags;
-  readonly overridableOptions: readonly Option[];
-  readonly env: Environment;
-  readonly files: FileAccess;
-  readonly problems: ConfigProblem[];
-  readonly warnings: string[];
-  readonly entries: readonly Entry[];
-}
 
 export function checkWithFile(
   loading: LoadContext,

@@ -8,6 +8,7 @@ import { buildDaemon } from './build-daemon.ts';
 import { buildStore } from './build-store.ts';
 import { chooseFile, type ChosenFile, fileDigestOf } from './choose-file.ts';
 import { blameClusterDefaults, CLUSTER_DEFAULTS, INHERITABLE_OPTIONS } from './cluster-defaults.ts';
+import type { LoadContext } from './context.ts';
 import {
   affectedClustersOf,
   checkFileAccess,
@@ -70,9 +71,7 @@ export interface LoadInput {
   /** The call is loaded again with `inherited`, so it may lack recipients. */
   readonly mayInherit?: boolean;
   /** The etcd of this host, which replaces the default endpoint. Only for a configuration without `hasConnection`. */
-  readonly local?:
-    | { readonly endpoints: readonly string[]; readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string }
-    | undefined;
+  readonly local?: LoadContext['local'];
 }
 
 export interface LoadedConfig {
@@ -110,30 +109,6 @@ const MAINTENANCE_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) =
 const ONE_RUN_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) =>
   ['encryption.identityFile', 'kubernetes.encryptionConfig', 'proof.enabled', 'drill.folder', 'drill.sharedDisk'].includes(path),
 );
-
-/** State that the loading steps share. */
-interface LoadContext {
-  readonly flags: Flags;
-  /** Cluster options whose flags override the file. */
-  readonly overridableOptions: readonly Option[];
-  readonly env: Environment;
-  readonly cwd: string;
-  readonly files: FileAccess;
-  readonly now: Date;
-  readonly uid: number;
-  readonly copy: boolean;
-  readonly prunes: boolean;
-  readonly uses: readonly Use[];
-  readonly followsSchedule: boolean;
-  readonly problems: ConfigProblem[];
-  readonly warnings: string[];
-  /** Has an entry for each cluster, if there are several. */
-  readonly clusterWarnings: Map<string, string[]>;
-  readonly entries: Entry[];
-  readonly local: LoadInput['local'];
-  readonly inherited: Given;
-  readonly mayInherit: boolean;
-}
 
 interface ConfigFile extends ChosenFile {
   readonly content: FileContent;
@@ -400,12 +375,11 @@ function defaultStateDir({ XDG_STATE_HOME: state = '', HOME: home = '' }: Enviro
 }
 
 function selectStores(loading: LoadContext, content: FileContent | undefined): StoreSelection {
-  const { flags, env, cwd, copy, problems } = loading;
   const configured = content === undefined ? undefined : [...content.stores.keys()];
-  const choices = readStoreChoices(flags, env, cwd, configured, copy, problems);
+  const choices = readStoreChoices(loading, configured);
   const stores = loadStores(loading, content);
   const from = choices.from.map((choice) => findOrAddStore(loading, choice, stores, content));
-  if (copy) {
+  if (loading.copy) {
     const to = choices.to.map((choice) => findOrAddStore(loading, choice, stores, content));
     return { stores, from, to, override: undefined };
   }
@@ -547,21 +521,13 @@ function openSection(
     prefix = name === undefined ? '' : `${scope === 'cluster' ? 'clusters' : 'stores'}.${name}.`,
   }: { readonly use: Use; readonly fileless: boolean; readonly stores: readonly string[]; readonly prefix?: string },
 ): Section {
-  const { env, files, problems, warnings, now, uses, followsSchedule, mayInherit } = loading;
   const context = (origin: Origin): FormatContext => formatContextOf(loading, origin);
-  return new Section(resolveSection(OPTIONS[scope], prefix, given, context, problems), {
-    env,
-    files,
-    problems,
-    warnings,
+  return new Section(resolveSection(OPTIONS[scope], prefix, given, context, loading.problems), {
+    ...loading,
     name,
-    check: uses.includes(use),
-    uses,
-    followsSchedule,
-    mayInherit,
-    now,
+    check: loading.uses.includes(use),
     stores,
-    forceTls: fileless && etcdctlForcesTls(env, loading.flags),
+    forceTls: fileless && etcdctlForcesTls(loading.env, loading.flags),
     fileless,
   });
 }

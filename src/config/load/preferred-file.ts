@@ -32,7 +32,6 @@ export function readPreference(input: LoadInput): Preference {
   const path = env[PREFER_CONFIG] ?? '';
   const choosesFile = flags['config'] !== undefined || flags['noConfig'] === true;
   if (path === '' || choosesFile || files.stat(path) === undefined) return { overrides: {}, warnings: [] };
-  const keepFlags = (reason: string): Preference => preferFlags(path, reason);
 
   const replaced = [...flagOptions('store').map(({ key }) => key), 'identityFile', 'signingTrusted'];
   const selected = env[PREFER_STORES]?.split(',');
@@ -41,19 +40,19 @@ export function readPreference(input: LoadInput): Preference {
     const { config, selected: chosen } = loadConfig({ ...input, flags: { ...flags, ...overrides } });
     const clusters = Object.values(config.clusters).filter(({ name }) => chosen.cluster === undefined || name === chosen.cluster);
     const [cluster, another] = clusters;
-    if (cluster === undefined || another !== undefined) return keepFlags('it does not identify the cluster');
+    if (cluster === undefined || another !== undefined) return preferFlags(path, 'it does not identify the cluster');
     const addresses = valuesOf(flags['from']).filter((text) => !isDirectory(text));
     const buckets = addresses.flatMap((address) => bucketAt(address, flags, config, cluster) ?? []);
-    if (buckets.length < addresses.length) return keepFlags('it has other stores');
-    if (buckets.length > 0 && !trustsSameKeys(flags, cluster)) return keepFlags('it trusts other signing keys');
+    if (buckets.length < addresses.length) return preferFlags(path, 'it has other stores');
+    if (buckets.length > 0 && !trustsSameKeys(flags, cluster)) return preferFlags(path, 'it trusts other signing keys');
     const difference = findIdentityDifference(input, cluster);
-    if (difference !== undefined) return keepFlags(difference);
+    if (difference !== undefined) return preferFlags(path, difference);
     // A plan copies parts of the change log into a directory.
     const directories = valuesOf(flags['from']).filter(isDirectory);
     const from = directories.length === 0 ? selected : [...directories, ...cluster.backup.stores];
     return { overrides: { ...overrides, from }, warnings: [], file: { path, buckets } };
   } catch (error) {
-    if (error instanceof ConfigError) return keepFlags(error.message.replaceAll(/\s+/g, ' '));
+    if (error instanceof ConfigError) return preferFlags(path, error.message.replaceAll(/\s+/g, ' '));
     throw error;
   }
 }

@@ -3,20 +3,11 @@ import { DAY_MS } from '../../util/units.ts';
 import { misreadingOf, misreadWarningOf, showMisread } from '../formats/misread-path.ts';
 import { STORE_ADDRESSES } from '../formats/store-address.ts';
 import type { ChosenFile } from './choose-file.ts';
-import type { FileAccess } from './file-access.ts';
+import type { LoadContext } from './context.ts';
 import { type ConfigProblem, describeOrigin } from './problems.ts';
 import type { Entry } from './schema.ts';
 
 // Finds stores and directories that are valid, but would not be what the user meant. A directory that exists is always meant.
-
-interface LoadContext {
-  readonly prunes: boolean;
-  readonly files: FileAccess;
-  readonly now: Date;
-  readonly entries: readonly Entry[];
-  readonly problems: ConfigProblem[];
-  readonly warnings: string[];
-}
 
 const FILE_EXTENSION = /[^/]\.(?:db|snap|snapshot|bak|gz|tgz|tar|zip|zst|xz|bz2|age)$/i;
 

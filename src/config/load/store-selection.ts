@@ -2,9 +2,10 @@
 import { createHash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { azureEndpoint, parseStoreAddress, STORE_ADDRESSES, type StoreAddress } from '../formats/store-address.ts';
+import type { LoadContext } from './context.ts';
 import type { Environment, Flags } from './given-values.ts';
 import { envNameOfFlag, type Origin } from '../options/option.ts';
-import { maskText, type ConfigProblem } from './problems.ts';
+import { maskText } from './problems.ts';
 import { withoutLineBreaks } from '../../util/line-breaks.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import type { StoreConfig } from '../types.ts';
@@ -17,20 +18,17 @@ export interface StoreChoice {
 }
 
 /**
+ * `--from` and `--to` mean the same, except for the `copy` command.
  * @param configured the names of the stores in the configuration file; undefined without a file
- * @param copy true for the `copy` command; elsewhere `--from` and `--to` mean the same
  */
 export function readStoreChoices(
-  flags: Flags,
-  env: Environment,
-  cwd: string,
+  loading: LoadContext,
   configured: readonly string[] | undefined,
-  copy: boolean,
-  problems: ConfigProblem[],
 ): { readonly from: readonly StoreChoice[]; readonly to: readonly StoreChoice[] } {
+  const { flags, env, copy, problems } = loading;
   const read = (flag: 'from' | 'to'): StoreChoice[] =>
     givenStoresOf(flag, flags, configured === undefined ? env : {}).flatMap(
-      ({ text, origin }) => readChoice(text, origin, cwd, configured, problems) ?? [],
+      ({ text, origin }) => readChoice(loading, text, origin, configured) ?? [],
     );
   const from = read('from');
   const to = read('to');
@@ -63,11 +61,10 @@ function givenStoresOf(flag: 'from' | 'to', flags: Flags, env: Environment): { t
 }
 
 function readChoice(
+  { cwd, problems }: LoadContext,
   text: string,
   origin: Origin,
-  cwd: string,
   configured: readonly string[] | undefined,
-  problems: ConfigProblem[],
 ): StoreChoice | undefined {
   const path = origin.kind === 'flag' ? `--${origin.name}` : '';
   const address = parseStoreAddress(text, cwd);
