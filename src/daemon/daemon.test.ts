@@ -506,7 +506,6 @@ function memberStatus(noSpace: boolean): MemberStatus {
     raftTerm: 1n,
     revision: 1n,
     alarms: noSpace ? [{ type: 'NOSPACE', memberId: 7n }] : [],
-    latencyMs: 1,
   };
 }
 

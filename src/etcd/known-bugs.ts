@@ -190,17 +190,12 @@ export const ETCD_BUGS: readonly EtcdBug[] = [
 
 type Release = readonly [number, number, number];
 
-const PARSED = ETCD_BUGS.map((bug) => ({
-  bug,
-  ranges: bug.ranges.map(([from, fixed]) => [parse(from), parse(fixed)] as const),
-}));
-
 /** Returns the bugs of a release, in table order. An unparsable version counts as the oldest. */
 export function bugsOf(version: string): readonly EtcdBug[] {
   const release = parse(version);
-  return PARSED.flatMap(({ bug, ranges }) =>
-    ranges.some(([from, fixed]) => compare(release, from) >= 0 && compare(release, fixed) < 0) ? [bug] : [],
-  );
+  const isInRange = ([from, fixed]: EtcdBug['ranges'][number]): boolean =>
+    compare(release, parse(from)) >= 0 && compare(release, parse(fixed)) < 0;
+  return ETCD_BUGS.filter(({ ranges }) => ranges.some(isInRange));
 }
 
 /** Describes the first bug of a release that affects the given aspect, or returns undefined if none is known. */

@@ -71,7 +71,6 @@ export interface MemberStatus {
   readonly raftTerm: bigint;
   readonly revision: bigint;
   readonly alarms: readonly Alarm[];
-  readonly latencyMs: number;
   /** The endpoint is a load balancer or a grpc-proxy, and the member responds at no other address. The next call may reach a different member. */
   readonly balanced?: true;
 }

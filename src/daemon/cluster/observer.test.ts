@@ -32,7 +32,6 @@ function member(id: number, part: Partial<MemberStatus> = {}): Member {
     raftTerm: 2n,
     revision: BigInt(100 + id),
     alarms: [],
-    latencyMs: 1,
     ...part,
   };
   return memberOf(status);

@@ -136,7 +136,6 @@ describe('the status of a cluster in the API', () => {
       raftTerm: 1n,
       revision: 2n ** 62n,
       alarms: [],
-      latencyMs: 1,
     };
     const observation: ClusterStatus['observation'] = {
       view: clusterViewOf([memberOf(status), memberOf(undefined, { name: 'm2', endpoint: 'http://m2:2379' })], {

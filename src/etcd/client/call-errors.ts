@@ -148,15 +148,10 @@ export function explainCall(thrown: unknown, context: CallContext): WardenError 
  * @param key undefined for several keys
  */
 export function keysDenied(cause: Error, user: string | undefined, what: 'read' | 'write', key?: string): WardenError {
+  const permission = what === 'read' ? 'read' : 'readwrite';
+  const keys = key === undefined ? ['--prefix=true', 'PREFIX'] : [key];
   return new WardenError('permission-denied', `user ${user ?? 'of the client certificate'} may not ${what} ${key ?? 'all of these keys'}`, {
-    hint: command(
-      'etcdctl',
-      'role',
-      'grant-permission',
-      'ROLE',
-      what === 'read' ? 'read' : 'readwrite',
-      ...(key === undefined ? ['--prefix=true', 'PREFIX'] : [key]),
-    ),
+    hint: command('etcdctl', 'role', 'grant-permission', 'ROLE', permission, ...keys),
     cause,
   });
 }

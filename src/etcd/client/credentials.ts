@@ -235,8 +235,7 @@ export class Credentials {
     this.#login ??= this.#logIn().finally(() => {
       this.#login = undefined;
     });
-    const login = this.#login;
-    return abortable(login, signal, 'authentication');
+    return abortable(this.#login, signal, 'authentication');
   }
 
   async #logIn(): Promise<string | undefined> {

@@ -43,6 +43,8 @@ export interface SnapshotOptions {
   readonly maxRate?: number | undefined;
 }
 
+type CallLimits = { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined };
+
 export class MemberClient {
   readonly endpoint: string;
   readonly #access: ClusterAccess;
@@ -61,9 +63,8 @@ export class MemberClient {
 
   /** A local read, which works without quorum and on learners. */
   async status(signal?: AbortSignal): Promise<MemberStatus> {
-    const started = performance.now();
     const reply = await this.#call(calls.STATUS, {}, signal);
-    return statusOf(this.endpoint, reply, performance.now() - started);
+    return statusOf(this.endpoint, reply);
   }
 
   /** Identifies the member without authentication, because etcd serves an empty transaction to any client. Learners reject it. */
@@ -176,7 +177,7 @@ export class MemberClient {
    * @param options.timeoutMs gigabytes that are not in memory take minutes
    * @throws WardenError `revision-compacted`, `revision-future` (the member lags), `learner`
    */
-  async hashKv(revision: bigint, options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined }): Promise<MemberHash> {
+  async hashKv(revision: bigint, options: CallLimits): Promise<MemberHash> {
     const started = performance.now();
     const reply = await this.#call(calls.HASH_KV, { revision }, options.signal, options.timeoutMs);
     return {
@@ -274,10 +275,7 @@ export class MemberClient {
    * @param options.timeoutMs millions of revisions take minutes
    * @throws WardenError `revision-future`, `timeout` (the member continues)
    */
-  async compact(
-    revision: bigint,
-    options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
-  ): Promise<'compacted' | 'already'> {
+  async compact(revision: bigint, options: CallLimits): Promise<'compacted' | 'already'> {
     try {
       await this.#call(calls.COMPACT, { revision, physical: true }, options.signal, options.timeoutMs);
       return 'compacted';
@@ -357,14 +355,8 @@ export class MemberClient {
 
   #explain(thrown: unknown, path: string, signal: AbortSignal | undefined, deadlineMs: number | undefined): WardenError {
     const method = path.replace(/^\/etcdserverpb\./, '');
-    return explainCall(thrown, {
-      endpoint: this.endpoint,
-      method,
-      user: this.#access.user,
-      signal,
-      deadlineMs,
-      tls: this.#credentials.tls,
-    });
+    const { user } = this.#access;
+    return explainCall(thrown, { endpoint: this.endpoint, method, user, signal, deadlineMs, tls: this.#credentials.tls });
   }
 }
 
@@ -397,7 +389,7 @@ export function identityOf(endpoint: string, reply: StatusResponse): ReportedIde
   };
 }
 
-function statusOf(endpoint: string, reply: StatusResponse, latencyMs: number): MemberStatus {
+function statusOf(endpoint: string, reply: StatusResponse): MemberStatus {
   return {
     ...identityOf(endpoint, reply),
     name: '',
@@ -412,7 +404,6 @@ function statusOf(endpoint: string, reply: StatusResponse, latencyMs: number): M
     raftTerm: reply.raftTerm,
     revision: reply.header?.revision ?? 0n,
     alarms: reply.errors.flatMap(parseAlarm),
-    latencyMs,
   };
 }
 

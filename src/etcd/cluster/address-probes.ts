@@ -34,14 +34,12 @@ export interface PeerObservation {
   readonly members?: readonly MemberAddresses[] | undefined;
 }
 
-export interface EndpointObservation {
+export interface EndpointObservation extends Pick<PeerObservation, 'voters' | 'members'> {
   readonly endpoint: string;
   readonly clusterId: bigint;
   /** Empty when unknown. */
   readonly peerUrls: readonly string[];
   readonly started: readonly string[];
-  readonly voters?: PeerObservation['voters'];
-  readonly members?: PeerObservation['members'];
   /** The value of `quota-backend-bytes`, which etcd reports since 3.6.6. */
   readonly dbSizeQuota?: number | undefined;
   readonly revision?: bigint;
@@ -144,22 +142,17 @@ function parseMemberUrls(body: string): MemberUrls {
       learner: isLearner === true,
     };
   });
+  return { ...startedAmong(members), clientUrls: members.flatMap(({ clientUrls }) => clientUrls) };
+}
+
+function startedAmong(listed: readonly Omit<ListedMember, 'id'>[]): Pick<PeerObservation, 'started' | 'voters' | 'members'> {
+  const named = listed.filter(({ name }) => name !== '');
+  const voters = named.flatMap(({ name, peerUrls, learner }) => (learner ? [] : [{ name, peerUrls }]));
   return {
-    started: members.flatMap(({ peerUrls, clientUrls }) => (clientUrls.length > 0 ? peerUrls : [])),
-    clientUrls: members.flatMap(({ clientUrls }) => clientUrls),
-    voters: startedVoters(members),
-    members: startedMembers(members),
+    started: listed.flatMap(({ peerUrls, clientUrls }) => (clientUrls.length > 0 ? peerUrls : [])),
+    voters: voters.length === 0 ? undefined : voters.toSorted((a, b) => compareNames(a.name, b.name)),
+    members: named.map(({ name, peerUrls, clientUrls, learner }) => ({ name, peerUrls, clientUrls, isLearner: learner })),
   };
-}
-
-function startedMembers(members: readonly Omit<ListedMember, 'id'>[]): MemberAddresses[] {
-  const started = members.filter(({ name }) => name !== '');
-  return started.map(({ name, peerUrls, clientUrls, learner }) => ({ name, peerUrls, clientUrls, isLearner: learner }));
-}
-
-function startedVoters(members: readonly (ListedVoter & { readonly learner: boolean })[]): ListedVoter[] | undefined {
-  const voters = members.flatMap(({ name, peerUrls, learner }) => (learner || name === '' ? [] : [{ name, peerUrls }]));
-  return voters.length === 0 ? undefined : voters.toSorted((a, b) => compareNames(a.name, b.name));
 }
 
 /**
@@ -198,20 +191,10 @@ async function probeEndpoint(access: ClusterAccess, address: string, signal: Abo
     const [status, list] = await withMember(access, address, (client) =>
       Promise.all([client.status(signal), client.memberList({ signal }).catch(() => undefined)]),
     );
-    const peerUrls = list?.members.find(({ id }) => id === status.memberId)?.peerUrls ?? [];
-    const started = list?.members.flatMap((member) => (member.clientUrls.length > 0 ? member.peerUrls : [])) ?? [];
-    const { endpoint, clusterId, dbSizeQuota, revision } = status;
     const listed = list?.members ?? [];
-    return {
-      endpoint,
-      clusterId,
-      peerUrls,
-      started,
-      voters: startedVoters(listed),
-      members: startedMembers(listed),
-      dbSizeQuota,
-      revision,
-    };
+    const peerUrls = listed.find(({ id }) => id === status.memberId)?.peerUrls ?? [];
+    const { endpoint, clusterId, dbSizeQuota, revision } = status;
+    return { endpoint, clusterId, peerUrls, ...startedAmong(listed), dbSizeQuota, revision };
   } catch {
     return undefined; // the peer URLs are probed too
   }

@@ -126,7 +126,7 @@ export function hasLeader(members: readonly Member[]): boolean {
 
 /** Returns the voters without a leader or in an earlier term, if another voter has a leader. Their sizes and alarms are stale. */
 export function partitionedIn({ members }: Pick<ClusterView, 'members'>): MemberStatus[] {
-  const voters = members.flatMap(({ status }) => (status !== undefined && isVoter(status) ? [status] : []));
+  const voters = statusesOf({ members }).filter(isVoter);
   return voters.filter((voter) => isLeftBehind(voter, voters, ({ leader }) => leader !== 0n));
 }
 

@@ -24,7 +24,6 @@ function status(name: string, changes: Partial<MemberStatus> = {}): MemberStatus
     raftTerm: 2n,
     revision: 5_000n,
     alarms: [],
-    latencyMs: 1,
     ...changes,
   };
 }

@@ -342,9 +342,9 @@ function parseHolder(text: string): StoredHolder {
   if (typeof holder !== 'string') return { holder: text.slice(0, 100) || UNKNOWN_HOLDER.holder, purpose: '', since: '' };
   return {
     holder,
-    purpose: typeof purpose === 'string' ? purpose : '',
-    since: typeof since === 'string' ? since : '',
-    cluster: typeof cluster === 'string' ? cluster : undefined,
+    purpose: textOf(purpose) ?? '',
+    since: textOf(since) ?? '',
+    cluster: textOf(cluster),
     settings: parseDaemonSettings(settings),
   };
 }

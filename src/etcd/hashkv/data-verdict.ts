@@ -32,24 +32,17 @@ export function evaluateMemberData({ view, hashes, ...known }: DataEvidence): Da
   if (view.divergence !== undefined) return evaluateDivergence(view.divergence, view, recorded);
   const alarm = alarmText(view);
   const evidence = [...(hashes?.parts?.evidence ?? []), hashes?.message, recorded?.reason, alarm].filter((one) => one !== undefined);
-  const verdict = (kind: DataVerdict['kind'], wrong: readonly Member[] = []): DataVerdict => ({ kind, wrong, evidence });
+  const verdict = (kind: DataVerdict['kind']): DataVerdict => ({ kind, wrong: [], evidence });
   if (hashes?.verdict === 'agree') return verdict('equal');
   const differ = hashes?.verdict === 'differ';
   // Some releases have a hashing bug. A mismatch then counts only together with the alarm.
   const compared = differ || alarm !== undefined ? (outvoted(hashes?.members ?? []) ?? hashes?.parts?.wrong ?? []) : [];
-  if (compared.length > 0)
-    return verdict(
-      'named',
-      view.members.filter(({ id }) => compared.includes(id)),
-    );
+  if (compared.length > 0) return { kind: 'named', wrong: view.members.filter(({ id }) => compared.includes(id)), evidence };
   if (differ) return verdict('unknown');
   const ids = recorded?.wrong?.map(({ id }) => id);
   // A record may have only names, and a replacement member has the same name.
   if (ids === undefined || ids.includes(undefined)) return verdict(recorded === undefined && alarm === undefined ? 'equal' : 'unknown');
-  return verdict(
-    'named',
-    view.members.filter(({ id }) => ids.includes(hex(id))),
-  );
+  return { kind: 'named', wrong: view.members.filter(({ id }) => ids.includes(hex(id))), evidence };
 }
 
 /** A backup has compared the sides with the backed-up history, so its verdict counts more than the majority. */

@@ -38,6 +38,8 @@ export function unidentifiedText(endpoint: string): string {
   return `${endpoint} is a proxy or load balancer, so HashKV could block writes on any member`;
 }
 
+type HashTarget = Pick<MemberStatus, 'endpoint' | 'clusterId' | 'memberId' | 'dbSizeInUse' | 'balanced'>;
+
 export interface HashRequest {
   /** The member's name, for messages. */
   readonly label: string;
@@ -58,13 +60,7 @@ export interface HashRequest {
  */
 export async function fetchMemberHash(
   access: ClusterAccess,
-  {
-    endpoint,
-    clusterId,
-    memberId,
-    dbSizeInUse,
-    balanced,
-  }: Pick<MemberStatus, 'endpoint' | 'clusterId' | 'memberId' | 'dbSizeInUse' | 'balanced'>,
+  { endpoint, clusterId, memberId, dbSizeInUse, balanced }: HashTarget,
   { label, revision, step = 'hash', ...limits }: HashRequest,
   { signal, progress }: Pick<JobContext, 'signal' | 'progress'>,
 ): Promise<MemberHash> {

@@ -136,8 +136,7 @@ export class EndpointLink {
   drop(): void {
     const connection = this.#connection;
     this.#connection = undefined;
-    if (connection === undefined) return;
-    connection.client.close();
+    connection?.client.close();
   }
 
   close(): void {
@@ -157,6 +156,7 @@ export class EndpointLink {
     const { requestTimeoutMs: timeoutMs, dialTimeoutMs, user } = this.#access;
     const { signal } = this.#closed;
     const { url } = this.endpoint;
+    const context = { endpoint: url, method: 'Maintenance/Status', user, signal, deadlineMs: timeoutMs, tls: this.#credentials.tls };
     this.#lastRequestMs = performance.now();
     for (let isRetry = false; ; isRetry = true) {
       const connection = this.#currentConnection();
@@ -164,14 +164,7 @@ export class EndpointLink {
       // Older releases respond without authentication, which may be impossible without quorum.
       const reply = await this.#credentials.authenticated(this.endpoint, { signal, optional: true }, (token) =>
         callUnary(connection.client, this.endpoint, STATUS, {}, { token, timeoutMs, dialTimeoutMs, signal }).catch((error: unknown) => {
-          throw explainCall(error, {
-            endpoint: url,
-            method: 'Maintenance/Status',
-            user,
-            signal,
-            deadlineMs: timeoutMs,
-            tls: this.#credentials.tls,
-          });
+          throw explainCall(error, context);
         }),
       );
       const identity = identityOf(url, reply);
@@ -230,13 +223,8 @@ export class EndpointLink {
       clusterId,
       call: async (codec, request) => {
         requireMember();
-        const timeoutMs = end - Date.now();
-        const reply = await callUnary(connection.client, this.endpoint, watched(codec), request, {
-          token,
-          signal,
-          dialTimeoutMs,
-          timeoutMs,
-        });
+        const limits = { token, signal, dialTimeoutMs, timeoutMs: end - Date.now() };
+        const reply = await callUnary(connection.client, this.endpoint, watched(codec), request, limits);
         refuseStray();
         return reply;
       },

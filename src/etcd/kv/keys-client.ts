@@ -102,14 +102,12 @@ export class KeysClient {
    * @throws WardenError `permission-denied`, `no-space`, `no-quorum` and so on
    */
   async probe(keys: readonly Buffer[], signal: AbortSignal | undefined): Promise<void> {
-    const [first] = keys;
-    if (first === undefined) return;
     for (let at = 0; at < keys.length; at += KEYS_PER_PROBE) {
       const batch = keys.slice(at, at + KEYS_PER_PROBE);
       try {
         await this.#client.run('checking write permission for the keys', signal, ({ call }) =>
           call(TXN, {
-            compare: [{ key: batch[0] ?? first, target: COMPARE_MOD, result: COMPARE_LESS, modRevision: 0n }],
+            compare: [{ key: batch[0]!, target: COMPARE_MOD, result: COMPARE_LESS, modRevision: 0n }],
             success: batch.map((key) => ({ requestPut: { key } })),
           }),
         );

@@ -47,10 +47,8 @@ export function parseEntry(line: string, nowMs: number): Entry | undefined {
   const envelope = unwrap(plain.trimEnd(), nowMs);
   const start = startOfZap(envelope.text);
   if (start === -1) return textEntry(utf8(envelope.text), envelope);
-  return zapEntry(
-    envelope.text.slice(start),
-    start === 0 ? envelope : { ...envelope, origin: envelope.origin || nameBefore(envelope.text, start) },
-  );
+  const named = start === 0 ? envelope : { ...envelope, origin: envelope.origin || nameBefore(envelope.text, start) };
+  return zapEntry(envelope.text.slice(start), named);
 }
 
 /** Log collectors and `json.dumps` re-serialize the object, with spaces or in a different order. */

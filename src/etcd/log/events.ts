@@ -76,10 +76,8 @@ const EXACT: ReadonlyMap<string, Rule> = new Map(
     'serving /health false; no leader': () => ({ kind: 'no-leader' }),
     'ready to serve client requests': () => ({ kind: 'serving' }),
     'received signal; shutting down': () => ({ kind: 'stopping' }),
-    'leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk': (entry) => ({
-      kind: 'late-heartbeat',
-      ms: goDuration(entry.field('exceeded-duration')),
-    }),
+    'leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk': (entry) =>
+      lateHeartbeat(entry.field('exceeded-duration')),
     'slow fdatasync': (entry) => ({ kind: 'slow-sync', ms: goDuration(entry.field('took')) }),
     'apply request took too long': (entry) => slowRequest(entry.field('took')),
     'waiting for ReadIndex response took too long, retrying': () => ({ kind: 'read-index' }),

@@ -26,7 +26,6 @@ function member(name: string, changes: Partial<MemberStatus> = {}): MemberStatus
     raftTerm: 2n,
     revision: 100n,
     alarms: [],
-    latencyMs: 1,
     ...changes,
   };
 }

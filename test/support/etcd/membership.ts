@@ -40,7 +40,6 @@ export function memberView(
     raftTerm: 2n,
     revision: 100n,
     alarms: [],
-    latencyMs: 1,
   };
   return {
     id,

@@ -34,7 +34,6 @@ export function healthyMember(record: RestoreRecord, index: number, changes: Par
     raftTerm: 2n,
     revision: BigInt(record.revision),
     alarms: [],
-    latencyMs: 1,
     ...changes,
   };
   return { status, listed: healthyMemberList(record), failures: [] };
