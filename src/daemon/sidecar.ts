@@ -125,7 +125,8 @@ export async function tryBootstrap(pod: SidecarPod, context: BootstrapContext): 
   }
   const id = own.id ?? randomUUID();
   if (own.id === undefined) await writeLines(volumeFile(dataDir, 'id'), [id]);
-  const hasConsent = await exists(volumeFile(dataDir, 'consent'));
+  const consentFile = volumeFile(dataDir, 'consent');
+  const hasConsent = await exists(consentFile);
   const reports = await fetchVolumes(pod, context.config.http.listen, context.signal);
   const evidence = weighEvidence({ ...own, id }, [...pod.peerUrls.keys()], reports, hasConsent);
   switch (evidence.kind) {
@@ -146,29 +147,15 @@ export async function tryBootstrap(pod: SidecarPod, context: BootstrapContext): 
     case 'all-empty': {
       const objection = hasConsent ? undefined : await findObjection(context);
       if (objection === undefined) return create(pod, evidence.ids);
-      const consent = command(
-        'kubectl',
-        'exec',
-        pod.name,
-        '-c',
-        'etcd-warden',
-        '--',
-        '/bin/busybox',
-        'touch',
-        volumeFile(dataDir, 'consent'),
-      );
+      const consent = command('kubectl', 'exec', pod.name, '-c', 'etcd-warden', '--', '/bin/busybox', 'touch', consentFile);
       return { kind: 'blocked', reason: objection.reason, hint: `${objection.remedy}. To create an empty cluster anyway: ${consent}` };
     }
   }
 }
 
 /** After the loss of all volumes, only the stores know that the cluster has existed. */
-async function findObjection({
-  config,
-  clusters,
-  logger,
-  signal,
-}: BootstrapContext): Promise<{ reason: string; remedy: string } | undefined> {
+async function findObjection(context: BootstrapContext): Promise<{ readonly reason: string; readonly remedy: string } | undefined> {
+  const { config, clusters, logger, signal } = context;
   for (const { name, backup, changes } of clusters)
     for (const store of new Set([...backup.stores, ...changes.stores])) {
       const found = await withTimeout(STORE_TIMEOUT_MS, signal, (inner) =>

@@ -400,12 +400,8 @@ class DiscoveredCluster {
     const { sound } = inventory.verification;
     // Another daemon may have verified the backups until it stopped. This daemon can be overdue only with its own verifications.
     const own = this.#config?.verify.schedule.cron === undefined ? [] : sound.filter(({ atMs }) => atMs >= this.#discoveredMs);
-    recordInventory(
-      metrics,
-      cluster,
-      { ...inventory, verification: { ...inventory.verification, sound: own } },
-      inventory.newestComplete?.timeMs,
-    );
+    const verification = { ...inventory.verification, sound: own };
+    recordInventory(metrics, cluster, { ...inventory, verification }, inventory.newestComplete?.timeMs);
     metrics.set('etcd_warden_leader', { cluster }, 1);
   }
 }

@@ -251,23 +251,14 @@ export class ClusterController {
     const stored = (): StoredBackups => this.#postBackupTasks.stored;
     const isDecided = this.#leadership !== undefined;
     if (this.#hadBackups) this.#ports.metrics.forgetCluster(this.#config.name, BACKUP_METRICS);
-    const parts: Readonly<Record<string, () => number>> = {
+    const parts: Readonly<Record<string, () => number | void>> = {
       quota: () => this.#cuts.tick(nowMs),
       chores: () => (isDecided ? this.#postBackupTasks.tick(nowMs) : Infinity),
       backups: () => (isDecided ? this.#schedule.tick(nowMs) : Infinity),
-      servedSlots: () => {
-        this.#servedSlots.tick();
-        return Infinity;
-      },
+      servedSlots: () => this.#servedSlots.tick(),
       repair: () => this.#repair.tick(nowMs),
-      protection: () => {
-        this.#protection.tick(this.status(), nowMs);
-        return Infinity;
-      },
-      succession: () => {
-        this.#succession.tick();
-        return Infinity;
-      },
+      protection: () => this.#protection.tick(this.status(), nowMs),
+      succession: () => this.#succession.tick(),
       verification: () => this.#verification.tick(nowMs, stored().inventory),
       drills: () => this.#drills.tick(nowMs, stored().inventory),
       recording: () => {
@@ -280,7 +271,7 @@ export class ClusterController {
     return minimum(
       Object.entries(parts).map(([part, tick]) => {
         try {
-          return tick();
+          return tick() ?? Infinity;
         } catch (error) {
           this.#ports.logger.error(
             { part, error: asError(error) },

@@ -25,7 +25,7 @@ import type { SamplesFile } from '../../maintenance/samples.ts';
 import type { Samples } from '../../maintenance/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Metrics } from '../../telemetry/metrics.ts';
-import { maximum } from '../../util/values.ts';
+import { maximum, maxOf } from '../../util/values.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterContext } from './context.ts';
 
@@ -199,10 +199,8 @@ export class Observer {
       return;
     }
     const partitioned = partitionedIn(view);
-    this.#partitions.observe(
-      partitioned.map(({ memberId }) => hex(memberId)),
-      probedMs,
-    );
+    const partitionedIds = partitioned.map(({ memberId }) => hex(memberId));
+    this.#partitions.observe(partitionedIds, probedMs);
     const current = statusesOf(view).filter((status) => !partitioned.includes(status));
     const members = await Promise.all(
       current.map(async (status) => ({ status, quota: await this.#quotas.fetch(config, status, probedMs, stopping) })),
@@ -303,7 +301,7 @@ export class Observer {
       const all = await samples.add({
         timeMs,
         clusterId: hex(view.clusterId),
-        revision: members.reduce((newest, { status }) => (status.revision > newest ? status.revision : newest), 0n),
+        revision: members.reduce((newest, { status }) => maxOf(newest, status.revision), 0n),
         sizes: members.map(({ status: { memberId, dbSize, dbSizeInUse }, quota }) => ({
           member: hex(memberId),
           dbSize,
@@ -349,13 +347,10 @@ function recordFailedProbe(metrics: Metrics, cluster: string, error: Error, memb
 function recordView(metrics: Metrics, cluster: string, view: ClusterView): void {
   const statuses = statusesOf(view);
   const largest = statuses.toSorted((a, b) => b.dbSize - a.dbSize)[0];
+  const unreachable = absentOf(view).filter(({ hint }) => hint === undefined);
   const countAlarms = (type: 'NOSPACE' | 'CORRUPT'): number => view.alarms.filter((alarm) => alarm.type === type).length;
   metrics.set('etcd_warden_etcd_members', { cluster, state: 'reachable' }, statuses.length);
-  metrics.set(
-    'etcd_warden_etcd_members',
-    { cluster, state: 'unreachable' },
-    absentOf(view).filter(({ hint }) => hint === undefined).length,
-  );
+  metrics.set('etcd_warden_etcd_members', { cluster, state: 'unreachable' }, unreachable.length);
   metrics.set('etcd_warden_etcd_members', { cluster, state: 'unknown' }, view.members.filter((member) => isUnknown(member, view)).length);
   metrics.forgetCluster(cluster, /^etcd_warden_etcd_member_info$/);
   for (const { id } of view.members) metrics.set('etcd_warden_etcd_member_info', { cluster, server_id: hex(id) }, 1);

@@ -16,22 +16,23 @@ import { formatDurationShort } from '../../util/units.ts';
 import type { Clock } from '../clock.ts';
 import { NO_CLUSTER } from './registry.ts';
 
-interface HangTrackerOptions {
+interface Services {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
+}
+
+interface HangTrackerOptions extends Services {
   readonly stateDir: string;
   readonly probe: ProbeDisk;
   readonly onStoreRecovered?: (store: string) => void;
 }
 
 export function createHangTrackers(options: HangTrackerOptions): { readonly disks: DiskMonitor; readonly abandonedJobs: AbandonedJobs } {
-  const { clock, logger, metrics, stateDir, probe, onStoreRecovered } = options;
-  const abandonedJobs = new AbandonedJobs({ clock, logger, metrics, stateDir });
+  const { probe, onStoreRecovered } = options;
+  const abandonedJobs = new AbandonedJobs(options);
   const disks = new DiskMonitor({
-    clock,
-    logger,
-    metrics,
+    ...options,
     probe: abandonedJobs.probeWith(probe),
     onHung: ({ path, pid, sinceMs }) => abandonedJobs.note({ pid, verb: 'probe', cluster: NO_CLUSTER, stores: [path], sinceMs }),
     onRecovered: ({ store, pid }) => {
@@ -63,10 +64,7 @@ export interface HungDisk {
   readonly sinceMs: number;
 }
 
-interface DiskMonitorPorts {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
+interface DiskMonitorPorts extends Services {
   readonly probe: ProbeDisk;
   readonly onHung: (disk: HungDisk) => void;
   readonly onRecovered: (disk: HungDisk) => void;
@@ -211,15 +209,8 @@ export class DiskMonitor {
 
 const POLL_INTERVAL_MS = 5_000;
 
-interface AbandonedJobsPorts {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
-  readonly stateDir: string;
-}
-
 export class AbandonedJobs {
-  readonly #ports: AbandonedJobsPorts;
+  readonly #ports: Omit<HangTrackerOptions, 'probe'>;
   #known: readonly StuckProcess[] = [];
   /** The jobs that are not yet saved in the state directory, by process name. */
   readonly #unsaved = new Map<string, StuckProcess>();
@@ -229,7 +220,7 @@ export class AbandonedJobs {
   readonly #exited = new Set<number>();
   #pending: Promise<void> = Promise.resolve();
 
-  constructor(ports: AbandonedJobsPorts) {
+  constructor(ports: Omit<HangTrackerOptions, 'probe'>) {
     this.#ports = ports;
     ports.metrics.set('etcd_warden_jobs_stuck', {}, 0);
   }

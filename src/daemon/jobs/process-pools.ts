@@ -185,6 +185,11 @@ export interface ProcessOptions extends Pick<ChildOptions, 'signal'> {
 /** Runs the process until the signal aborts. */
 export type OpenProcess = (options: ProcessOptions) => Promise<unknown>;
 
+interface SharedProcessOptions {
+  readonly ended?: (error: WardenError, clusters: readonly string[]) => void;
+  readonly lingerMs?: number;
+}
+
 interface HostedJob {
   readonly cluster: string;
   readonly handleMessage: (message: ChildMessage) => void;
@@ -206,14 +211,7 @@ export class SharedProcess {
    *   jobs
    * @param options.lingerMs how long the process waits for another job
    */
-  constructor(
-    open: OpenProcess,
-    first: HostedJobOptions,
-    {
-      ended = () => undefined,
-      lingerMs = 0,
-    }: { readonly ended?: (error: WardenError, clusters: readonly string[]) => void; readonly lingerMs?: number } = {},
-  ) {
+  constructor(open: OpenProcess, first: HostedJobOptions, { ended, lingerMs = 0 }: SharedProcessOptions = {}) {
     this.#latest = first;
     this.#lingerMs = lingerMs;
     const hostedJobs = {
@@ -226,10 +224,8 @@ export class SharedProcess {
       if (remaining.length === 0) return;
       const error =
         thrown instanceof WardenError ? thrown : new WardenError('job-crashed', asError(thrown ?? 'the process exited').message);
-      ended(
-        error,
-        remaining.map(({ cluster }) => cluster),
-      );
+      const clusters = remaining.map(({ cluster }) => cluster);
+      ended?.(error, clusters);
       for (const hostedJob of remaining) hostedJob.fail(error);
     };
     const started = (pid: number): void => void (this.pid = pid);

@@ -62,12 +62,9 @@ const MAX_SLOW_JOBS = 3;
 /** A daemon that is stopping does not wait for these jobs: they are read-only or never finish. */
 const STOPPED_IMMEDIATELY: ReadonlySet<JobKind> = new Set<JobKind>(['doctor', 'others', 'record', 'succession']);
 
-interface Entry extends JobView {
-  state: JobView['state'];
-  startedAtMs: number | undefined;
-  endedAtMs: number | undefined;
-  progress: ProgressEvent | undefined;
-  outcome: Outcome | undefined;
+type Mutable<Fields> = { -readonly [Name in keyof Fields]: Fields[Name] };
+
+interface Entry extends Mutable<JobView> {
   /** Undefined once the job has finished. */
   job: JobRequest | undefined;
   readonly urgent: boolean;

@@ -141,13 +141,8 @@ export const JOBS = {
           import('../../backup/cleanup/prune.ts'),
           import('../../catalog/load.ts'),
         ]);
-        return pruneCluster(
-          stores,
-          name,
-          retention,
-          { dryRun: false, cache: catalogCache(context.config), copying: request.copying },
-          context,
-        );
+        const options = { dryRun: false, cache: catalogCache(context.config), copying: request.copying };
+        return pruneCluster(stores, name, retention, options, context);
       }),
   },
   sweep: {

@@ -105,14 +105,8 @@ function leaderChangesJson({ hour, day, newest }: LeaderCounts): object {
   });
 }
 
-function backupJson({
-  timeMs,
-  kubernetes,
-  filesGap: _filesGap,
-  staleFiles: _staleFiles,
-  unchecked: _unchecked,
-  ...backup
-}: InventoryBackup): object {
+function backupJson(inventoried: InventoryBackup): object {
+  const { timeMs, kubernetes, filesGap: _filesGap, staleFiles: _staleFiles, unchecked: _unchecked, ...backup } = inventoried;
   const needs = kubernetes === undefined ? {} : { needs: describeNeeds(kubernetes) };
   return nullable({ ...backup, suspect: backup.suspect, ...needs, time: time(timeMs) });
 }

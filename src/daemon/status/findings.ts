@@ -8,6 +8,7 @@ import { allEndpointsDead, evaluateDeadVoters } from '../../doctor/members/prese
 import type { Finding } from '../../doctor/types.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
+import type { ClusterView } from '../../etcd/types.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { sidecarPodOf } from '../../platform/sidecar.ts';
 import type { Step } from '../../step.ts';
@@ -119,12 +120,7 @@ export class Advisor {
     }
   }
 
-  #detectPlatform(
-    name: string,
-    view: NonNullable<ClusterStatus['observation']>['view'],
-    config: Config,
-    { detectMemberPlatform }: Advice,
-  ): DetectedPlatform | undefined {
+  #detectPlatform(name: string, view: ClusterView, config: Config, { detectMemberPlatform }: Advice): DetectedPlatform | undefined {
     const members = view.members.map(({ id }) => hex(id)).join();
     const known = this.#platforms.get(name);
     if (known?.members === members) return known.platform;

@@ -3,11 +3,11 @@ import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import { TIMELINE_DAYS } from '../../backup/inventory/timeline.ts';
 import { startOfDay } from '../../runs/day.ts';
 import { worst } from '../../doctor/report.ts';
-import type { Finding, Verdict } from '../../doctor/types.ts';
+import type { Finding } from '../../doctor/types.ts';
 import { hex } from '../../etcd/ids.ts';
 import { absentOf, knownQuorum } from '../../etcd/cluster/cluster-view.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
-import type { PageCluster, PageDay, PageEtcd, PageJob, PageMember, PageModel, PageStore } from '../../http/page/model.ts';
+import type { PageCluster, PageDay, PageEtcd, PageJob, PageModel, PageStore } from '../../http/page/model.ts';
 import { lacksCopies } from '../../http/page/summary.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { compareNames, maximum } from '../../util/values.ts';
@@ -35,26 +35,10 @@ export interface PageParts {
   readonly advise?: (findings: readonly Finding[], status: ClusterStatus) => readonly Finding[];
 }
 
-export function pageModel({
-  version,
-  nowMs,
-  findings,
-  clusters,
-  starting = false,
-  watching = false,
-  dismissed = [],
-  jobs,
-  advise = (same) => same,
-}: PageParts): PageModel {
-  return {
-    version,
-    nowMs,
-    findings,
-    clusters: clusters.map((status) => pageCluster(status, { jobs, nowMs, advise })),
-    starting,
-    watching,
-    dismissed,
-  };
+export function pageModel({ clusters, jobs, advise = (same) => same, ...parts }: PageParts): PageModel {
+  const { version, nowMs, findings, starting = false, watching = false, dismissed = [] } = parts;
+  const pageClusters = clusters.map((status) => pageCluster(status, { jobs, nowMs, advise }));
+  return { version, nowMs, findings, clusters: pageClusters, starting, watching, dismissed };
 }
 
 function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pick<PageParts, 'jobs' | 'nowMs' | 'advise'>>): PageCluster {
@@ -65,6 +49,7 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
   const assessment = assessStatus(status, nowMs, 'immediate');
   // Before the stores are listed, it is not known whether there is a backup.
   const findings = advise(worstFirst(assessment.findings), status).filter(({ code }) => !listing || code !== 'no-backup');
+  const verdicts = findings.map(({ code }) => FINDINGS[code].verdict);
   const doctorVerdicts = doctorRun?.checks.map(({ verdict }) => (verdict === 'unknown' ? verdict : 'ok')) ?? [];
   const stores = storesOf(inventory, leadership?.role === 'standby');
   // No finding says so before the copies are overdue, but the details show it.
@@ -76,13 +61,13 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
     ...(leadership?.role === 'watcher' ? { watched: true as const } : {}),
     ...(listing ? { listing } : {}),
     ...(backupsOff ? { backupsOff } : {}),
-    verdict: worst([...verdictsOf(findings), ...doctorVerdicts, hasFaultyCopies ? 'warn' : 'ok', isRead ? 'ok' : 'unknown']),
+    verdict: worst([...verdicts, ...doctorVerdicts, hasFaultyCopies ? 'warn' : 'ok', isRead ? 'ok' : 'unknown']),
     sinceMs: status.protectionSinceMs,
     findings,
     doctorRunMs: doctorRun?.atMs,
     backups: {
       ...backupsOf(inventory, drills.stores, nowMs),
-      needs: needsOf(status.newest),
+      needs: status.newest?.kubernetes === undefined ? [] : describeNeeds(status.newest.kubernetes),
       newestMs: assessment.backups?.newestComplete?.timeMs,
       maxAgeMs: maxAgeMs === Infinity ? undefined : maxAgeMs,
       nextMs: status.nextSlotMs,
@@ -104,14 +89,6 @@ function recoveryWindowOf({ inventory, recording }: ClusterStatus): PageCluster[
   if (inventory?.changeLogBreak !== undefined) return { sinceMs, limits, untilMs: Date.parse(window.last.time) };
   // The recorder may have stored more changes since the last inventory.
   return { sinceMs, limits, untilMs: Math.max(Date.parse(window.last.time), recording?.report?.storedMs ?? 0) };
-}
-
-function needsOf(newest: BackupInventory['newest']): readonly string[] {
-  return newest?.kubernetes === undefined ? [] : describeNeeds(newest.kubernetes);
-}
-
-function verdictsOf(findings: readonly Finding[]): Verdict[] {
-  return findings.map(({ code }) => FINDINGS[code].verdict);
 }
 
 function backupsOf(inventory: BackupInventory | undefined, drills: DrillStatus['stores'], nowMs: number) {
@@ -176,7 +153,7 @@ function etcdOf({ observation, forecast, leaderChanges }: ClusterStatus): PageEt
   const largest = maximum([0, ...members.map(({ status }) => status.dbSize)]);
   return {
     quorum: knownQuorum(view),
-    members: byName([
+    members: [
       ...members.map(({ status: { name, memberId, role, version, dbSize, dbSizeInUse }, quota }) => ({
         name: name || hex(memberId),
         role,
@@ -195,7 +172,7 @@ function etcdOf({ observation, forecast, leaderChanges }: ClusterStatus): PageEt
         quotaBytes: undefined,
         error,
       })),
-    ]),
+    ].toSorted((a, b) => compareNames(a.name, b.name)),
     quota:
       members.length === 0
         ? undefined
@@ -207,11 +184,6 @@ function etcdOf({ observation, forecast, leaderChanges }: ClusterStatus): PageEt
           },
     leaderChanges: leaderChanges.day,
   };
-}
-
-/** Sorts numerically: `m2` before `m10`. */
-function byName(members: readonly PageMember[]): PageMember[] {
-  return members.toSorted((a, b) => compareNames(a.name, b.name));
 }
 
 /** Light jobs run constantly and take seconds. The change log recorder never finishes, and its progress is shown elsewhere. */

@@ -1,7 +1,6 @@
 /** What the post-backup tasks share: their context, and how they run a job. */
 import type { ClusterConfig } from '../../../config/types.ts';
 import { WardenError, withRetryNote } from '../../../errors.ts';
-import type { Logger } from '../../../telemetry/logger.ts';
 import type { StoreNote } from '../../../store/types.ts';
 import type { JobKind, JobRequest, JobResult } from '../../jobs/registry.ts';
 import type { ClusterContext } from '../context.ts';
@@ -14,17 +13,14 @@ export interface TaskContext extends ClusterContext {
 }
 
 export function taskContextOf(context: ClusterContext, config: () => ClusterConfig): TaskContext {
-  return { ...context, config, logNotes: noteLoggerOf(context.logger) };
-}
-
-function noteLoggerOf(logger: Logger): TaskContext['logNotes'] {
   const logged = new Set<string>();
-  return (notes) => {
+  const logNotes: TaskContext['logNotes'] = (notes) => {
     for (const { code, message } of notes) {
-      if (!logged.has(message)) logger.warn({ code }, message);
+      if (!logged.has(message)) context.logger.warn({ code }, message);
       logged.add(message);
     }
   };
+  return { ...context, config, logNotes };
 }
 
 /** Runs a job and logs its failure. @returns undefined if the job failed */
