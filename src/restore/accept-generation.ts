@@ -24,7 +24,7 @@ import { readTrustedCatalog } from '../catalog/load.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { observedClusterOf } from '../changes/observed-cluster.ts';
 import { type ProbedCluster, probeOwnerIfUnaccepted } from '../changes/probe-owner.ts';
-import { findLiveDifference } from '../changes/recorder/live-records.ts';
+import { compareLiveRecords } from '../changes/recorder/live-records.ts';
 import { firstRecordOf } from '../changes/recorder/revision-chain.ts';
 import type { FirstRecord } from '../changes/segments/frames.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -253,7 +253,7 @@ async function detectNewHistory(
   const newest = newestFor('reference', catalog.backups, ({ generationId }) => generationId === current?.id);
   const [member] = chooseMembers(view, 'follower');
   if (newest === undefined || member === undefined || newest.manifest.clusterId !== clusterId) return undefined;
-  const revision = await findLiveDifference(access, member.status.endpoint, newest.manifest, signal);
+  const { difference: revision } = await compareLiveRecords(access, member.status.endpoint, newest.manifest, signal);
   if (revision === undefined || isAnnounced(catalog, clusterId)) return undefined;
   return { clusterId, reason: `revision ${revision} is not the same as in backup ${newest.id}` };
 }

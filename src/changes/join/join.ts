@@ -162,6 +162,8 @@ interface JoinOptions {
   readonly now: Date;
 }
 
+type SignedParts = ReadonlyMap<string, string | undefined> | undefined;
+
 interface JoinResult {
   readonly store: string;
   /** Number of objects written, and of small objects that they replaced. */
@@ -209,16 +211,9 @@ export async function joinSegments(store: Store, cluster: string, options: JoinO
   }
   for (const [by, some] of Map.groupBy(covered, (each) => each.by)) {
     if (!(await isIntact(store, by, options))) continue;
-    removed += await removeAll(
-      store,
-      await findDuplicates(
-        store,
-        by,
-        some.map(({ segment }) => segment),
-        options,
-      ),
-      options,
-    );
+    const candidates = some.map(({ segment }) => segment);
+    const duplicates = await findDuplicates(store, by, candidates, options);
+    removed += await removeAll(store, duplicates, options);
   }
   return { store: store.name, written, removed, unreadable };
 }
@@ -236,11 +231,7 @@ async function planOwnJoins(segments: readonly Segment[], { recipients, now, ask
  * Finds the segments that a trusted key has signed, with the SHA-256 of their bytes. Plaintext copies in the local
  * directory need no signature. Returns undefined if no keys are configured.
  */
-async function readSignedParts(
-  store: Store,
-  group: readonly Segment[],
-  options: JoinOptions,
-): Promise<ReadonlyMap<string, string | undefined> | undefined> {
+async function readSignedParts(store: Store, group: readonly Segment[], options: JoinOptions): Promise<SignedParts> {
   const keys = keysOf(options);
   if (keys === undefined) return undefined;
   const parts = new Map<string, string | undefined>();
@@ -272,7 +263,7 @@ async function writeJoined(
   store: Store,
   cluster: string,
   group: readonly Segment[],
-  parts: Awaited<ReturnType<typeof readSignedParts>>,
+  parts: SignedParts,
   options: JoinOptions,
 ): Promise<string | undefined> {
   const { signal, recipients } = options;
@@ -291,12 +282,8 @@ async function writeJoined(
   const archiveWriter = await createArchiveWriter({ spoolPath, maxPlainBytes, recipients, signal, selfChecking: true });
   try {
     const signer = parts?.size === group.length ? options.signer : undefined;
-    await writeEntries(
-      archiveWriter,
-      readGroupEntries(store, group, parts, options),
-      { cluster, generationId, first, last, tool: toolName },
-      signer,
-    );
+    const entries = readSegmentEntries(store, chooseSegments(group, first - 1n, last)!, parts, options);
+    await writeEntries(archiveWriter, entries, { cluster, generationId, first, last, tool: toolName }, signer);
     const file = await finishSelfChecking(archiveWriter);
     const { sha256: storedSha256 } = await file.finished;
     await store.upload(key, file, { signal, alwaysReadable: true });
@@ -316,20 +303,10 @@ async function writeJoined(
   }
 }
 
-async function* readGroupEntries(
-  store: Store,
-  group: readonly Segment[],
-  parts: Awaited<ReturnType<typeof readSignedParts>>,
-  options: JoinOptions,
-): AsyncGenerator<SegmentEntry> {
-  const { first } = group[0]!;
-  yield* readSegmentEntries(store, chooseSegments(group, first - 1n, group.at(-1)!.last)!, parts, options);
-}
-
 async function* readSegmentEntries(
   store: Store,
   segments: readonly Segment[],
-  parts: Awaited<ReturnType<typeof readSignedParts>>,
+  parts: SignedParts,
   options: JoinOptions,
 ): AsyncGenerator<SegmentEntry> {
   for (const { key } of segments)

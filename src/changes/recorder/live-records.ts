@@ -9,20 +9,10 @@ import { Tail } from '../segments/frames.ts';
 const PROGRESS_INTERVAL_MS = 500;
 
 /**
- * @returns the first revision at which the member has a different change than the backup; undefined if there is none,
- *   or if etcd has compacted all fingerprinted revisions
+ * @returns the first revision at which the member has a different change than the backup, if there is one, and whether any
+ * fingerprinted revision was left to compare: etcd may have compacted them all
  * @throws WardenError if the member does not respond
  */
-export async function findLiveDifference(
-  access: ClusterAccess,
-  endpoint: string,
-  manifest: Manifest,
-  signal: AbortSignal,
-): Promise<bigint | undefined> {
-  return (await compareLiveRecords(access, endpoint, manifest, signal)).difference;
-}
-
-/** Like {@link findLiveDifference}, but also tells whether any fingerprinted revision was left to compare. */
 export async function compareLiveRecords(
   access: ClusterAccess,
   endpoint: string,

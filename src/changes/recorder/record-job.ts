@@ -76,12 +76,8 @@ export async function recordChanges(
   await shareDisks(names.map((store) => context.config.stores[store]));
   await withStores(context.config, names, context.logger, async (stores) => {
     const among = (some: readonly string[]): Store[] => stores.filter((store) => some.includes(store.name));
-    await new RecordJob(
-      cluster,
-      { changes: among(cluster.changes.stores), backups: among(cluster.backup.stores) },
-      context,
-      predictStall,
-    ).run();
+    const byUse = { changes: among(cluster.changes.stores), backups: among(cluster.backup.stores) };
+    await new RecordJob(cluster, byUse, context, predictStall).run();
   });
 }
 
