@@ -4,22 +4,7 @@ import { withBlocks } from '../../test/support/command-forms.ts';
 import { type Random, seeded } from '../../test/support/random.ts';
 import { Block, type Command, lineOf, noteWith, screenLinesOf } from '../step.ts';
 import { command } from './quote.ts';
-import {
-  and,
-  described,
-  enclosed,
-  group,
-  ifThen,
-  loop,
-  or,
-  pipe,
-  prefixed,
-  runBy,
-  sequence,
-  subshell,
-  thenReady,
-  withInput,
-} from './script.ts';
+import { and, described, enclosed, group, ifThen, loop, or, pipe, prefixed, runBy, sequence, thenReady, withInput } from './script.ts';
 
 const LONG = `echo ${'x'.repeat(100)}`;
 
@@ -53,7 +38,7 @@ test('a long command has one statement on a line, and is one line in JSON', () =
 test('a block that is not a single command is the script of a shell', () => {
   expect(withBlocks(sequence(['n=1', LONG])).split('\n')).toEqual(["sh -c '", '  n=1', `  ${LONG}`, "'"]);
   expect(withBlocks(pipe(LONG, 'cat')).split('\n')).toEqual([`${LONG} |`, '  cat']);
-  expect(withBlocks(pipe(subshell('true'), LONG))).toMatch(/^sh -c '/);
+  expect(withBlocks(pipe(enclosed('(', 'true', ')'), LONG))).toMatch(/^sh -c '/);
 });
 
 test("a block with the operator's kubectl stays in the operator's shell", () => {
@@ -74,7 +59,7 @@ function randomCommand(random: Random, depth: number): Command {
     () => group([part(), part()]),
     () => loop('for i in 1 2', [part(), part()]),
     () => ifThen(random.below(2) === 0 ? 'true' : 'false', [part()], random.below(2) === 0 ? [] : [part()]),
-    () => subshell(group([part()])),
+    () => enclosed('(', group([part()]), ')'),
     () => enclosed('printf %s "$(', group([part()]), ')"'),
     () => withInput(prefixed('env', runBy('sh -ec', [part(), part()])), '/dev/null'),
   ];

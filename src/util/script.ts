@@ -74,10 +74,6 @@ export function ifThen(condition: string, body: readonly Command[], otherwise: r
   return shortest(line, [head, ...bodyOf(body), 'else', ...bodyOf(otherwise), 'fi']);
 }
 
-export function subshell(command: Command): Command {
-  return enclosed('(', command, ')');
-}
-
 /** Puts a command between parentheses and the text around them, such as `pids=$(` and `)`. */
 export function enclosed(opening: string, command: Command, closing: string): Command {
   return shortest(`${opening}${lineOf(command)}${closing}`, [opening, ...bodyOf([command]), closing]);

@@ -8,7 +8,7 @@ import { render } from '../../../src/cli/output/text.ts';
 import { swapCommand } from '../../../src/platform/shell-commands.ts';
 import { ssh } from '../../../src/restore/plan/step.ts';
 import { command, quote } from '../../../src/util/quote.ts';
-import { and, described, loop, pipe, sequence, subshell } from '../../../src/util/script.ts';
+import { and, described, enclosed, loop, pipe, sequence } from '../../../src/util/script.ts';
 import { paste } from '../../support/paste.ts';
 import { startProcess, until } from '../../support/processes.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
@@ -33,7 +33,7 @@ function prepareRollback(name: string): { root: string; swap: Command; readData:
 
 test.each([false, true])('after a command like sudo, all of a block runs under that command (bracketed paste: %s)', async (isBracketed) => {
   const say = `printenv AS | grep -v ${'x'.repeat(100)}`;
-  const blocks = [sequence([say, say]), and(say, say), loop('for i in 1 2', [say]), subshell(and(say, say))];
+  const blocks = [sequence([say, say]), and(say, say), loop('for i in 1 2', [say]), enclosed('(', and(say, say), ')')];
   for (const block of blocks) {
     const typed = `env AS=root ${onScreen(described('Say it.', block))}`;
     expect(await paste(typed, { isBracketed })).toEqual({ code: 0, output: 'root\nroot\n' });
