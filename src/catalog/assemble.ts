@@ -136,17 +136,7 @@ function assembleBackup(
     const wasRead = manifest.proof !== undefined || manifest.keyCount !== undefined || wasContentRead;
     const verified = isIntact && suspect === undefined && !differs && wasRead;
     const files = filesStateOf(scan, manifest, filesHolders, filesFailedAt);
-    return [
-      {
-        store,
-        manifest: found?.status ?? 'missing',
-        data,
-        ...(files === undefined ? {} : { files }),
-        check,
-        intactMs,
-        verified,
-      },
-    ];
+    return [{ store, manifest: found?.status ?? 'missing', data, ...(files && { files }), check, intactMs, verified }];
   });
   const queried = new Set([...scans, ...unreachable].map(({ store }) => store));
   const unasked = stores.filter((store) => !queried.has(store));

@@ -91,12 +91,8 @@ export async function releaseBackup(
   context: FactContext,
 ): Promise<{ readonly outcomes: readonly FactOutcome[]; readonly releasedGeneration: string | undefined }> {
   const { cluster, backups, generations } = catalog;
-  const outcomes = await writeCheck(
-    stores,
-    cluster,
-    { kind: 'release', id },
-    await dateAfterStoredChecks(['hold', 'release'], stores, { cluster, id }, context),
-  );
+  const dated = await dateAfterStoredChecks(['hold', 'release'], stores, { cluster, id }, context);
+  const outcomes = await writeCheck(stores, cluster, { kind: 'release', id }, dated);
   const { clusterId } = manifest;
   const newest = newestFor('restorable', backups, (each) => each.generationId === generationId);
   if (generationId === generations.at(-1)?.id || newest?.id !== id) return { outcomes, releasedGeneration: undefined };

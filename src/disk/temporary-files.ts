@@ -43,13 +43,8 @@ export function nameOfProcess(pid: number): string {
  */
 export async function sweepTemporaryFiles(directory: string, { signal, now, olderThanMs }: SweepOptions): Promise<SweepReport> {
   // A network share may assign all files to one user, regardless of who wrote them.
-  const owners = new Set([
-    process.getuid?.(),
-    await lstat(directory).then(
-      ({ uid }) => uid,
-      () => undefined,
-    ),
-  ]);
+  const directoryStat = await lstat(directory).catch(() => undefined);
+  const owners = new Set([process.getuid?.(), directoryStat?.uid]);
   const removed: { what: 'temporary-file'; name: string }[] = [];
   for (const name of await listNames(directory)) {
     signal.throwIfAborted();

@@ -105,14 +105,8 @@ export function parseKey(key: string): ParsedKey | undefined {
   return undefined;
 }
 
-function parseBackupObject({
-  1: cluster = '',
-  2: id = '',
-  3: payload,
-  4: age,
-  5: revision = '',
-  6: files,
-}: RegExpExecArray): ParsedKey | undefined {
+function parseBackupObject(parts: RegExpExecArray): ParsedKey | undefined {
+  const { 1: cluster = '', 2: id = '', 3: payload, 4: age, 5: revision = '', 6: files } = parts;
   if (!NAME.test(cluster) || !isId(id)) return undefined;
   if (files !== undefined) return { type: 'files', cluster, id };
   if (payload !== undefined)

@@ -171,9 +171,7 @@ const INDENT = '  ';
 
 /** @returns undefined unless the text is a JSON object or array */
 export function parseJson(text: string): unknown {
-  const first = /^\s*([{[])/u.exec(text);
-  if (first === null) return undefined;
-  return tryParseJson(text);
+  return /^\s*[{[]/u.test(text) ? tryParseJson(text) : undefined;
 }
 
 /** @param text valid JSON. @returns undefined for a document deeper than {@link MAX_INDENT_DEPTH} */
