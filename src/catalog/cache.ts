@@ -14,7 +14,6 @@ import type { ObjectInfo, Store } from '../store/types.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { toolName } from '../version.ts';
 
-/** A small object that was read and found valid. */
 export interface CachedObject {
   readonly info: ObjectInfo;
   /** The SHA-256 of the stored bytes, in hex. */

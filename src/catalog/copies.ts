@@ -76,7 +76,6 @@ export function shorter(a: number | undefined, b: number | undefined): number | 
   return a === undefined || b === undefined ? (a ?? b) : Math.min(a, b);
 }
 
-/** The hint for a copy whose content contradicts its manifest. */
 export function verifyHint(id: string): string {
   return `verify the copies: \`${command('etcd-warden', 'verify', id)}\``;
 }

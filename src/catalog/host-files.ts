@@ -20,7 +20,6 @@ export function filesHoldersOf(scans: readonly StoreScan[]): FilesHolders {
   return holders;
 }
 
-/** @param failedAt when a check found the files damaged */
 export function filesStateOf(scan: StoreScan, manifest: Manifest, holders: FilesHolders, failedAt: Date | undefined): Copy['files'] {
   const { cluster, id, files } = manifest;
   if (files === undefined) return undefined;

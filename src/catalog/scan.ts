@@ -39,7 +39,6 @@ export interface StoreScan {
   readonly store: string;
   /** It names the directory only if the store has drill records, because nothing else is compared with that. */
   readonly identity: StoreIdentity;
-  /** Manifests by backup ID. */
   readonly manifests: ReadonlyMap<string, FoundManifest>;
   /** Data objects by key. */
   readonly data: ReadonlyMap<string, ObjectInfo>;

@@ -13,7 +13,6 @@ import type { Backup, Catalog, Trust } from './types.ts';
 import type { Generation } from './generations/types.ts';
 
 export interface UnsignedObjects {
-  /** The cluster has no backup at all. */
   readonly isEmpty: boolean;
   readonly backups: readonly UnsignedBackup[];
   /** The newest generation that an operator or a restore accepted without a valid signature. */

@@ -167,7 +167,6 @@ export type PlainDataBan =
   /** The newest backup of a store is encrypted, or its manifest says that it was stored plain by mistake. */
   | { readonly reason: 'earlier-backup'; readonly id: string; readonly isEncrypted: boolean };
 
-/** All backups of one cluster, on all stores that were queried. */
 export interface Catalog {
   readonly cluster: string;
   /** Sorted by the age of the data, oldest first. */
@@ -181,7 +180,6 @@ export interface Catalog {
   readonly facts: readonly GenerationFact[];
   /** Newest first. */
   readonly drills: readonly RecordedDrill[];
-  /** The digest of the address of each listed store, by its name. */
   readonly addresses: ReadonlyMap<string, string>;
   readonly anomalies: readonly Anomaly[];
   readonly leftovers: readonly Leftover[];

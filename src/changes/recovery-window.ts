@@ -80,7 +80,6 @@ interface RestorableRange {
   /** The oldest backup. Revisions before it are in its history, but their times are not known. */
   readonly dated: TimedRevision;
   readonly last: TimedRevision;
-  /** Whether the range includes part of the change log. */
   readonly recorded: boolean;
 }
 

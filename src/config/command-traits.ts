@@ -153,7 +153,6 @@ export function leadsToBackup(name: CommandName, call: Call): boolean {
   return traits.writesBackups === true || hasTask(traits, 'assess') || hasAny(call, ...(traits.plansBackupsWith ?? []));
 }
 
-/** Whether this call has its own configuration, or needs none. */
 export function isSelfContained(name: CommandName, call: Call): boolean {
   return hasAny(call, '--config', ...(traitsOf(name).selfContainedWith ?? []));
 }

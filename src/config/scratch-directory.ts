@@ -1,4 +1,3 @@
-/** Directories for temporary files. */
 import { join, resolve } from 'node:path';
 import type { ClusterConfig, Config } from './types.ts';
 
@@ -6,7 +5,6 @@ export function scratchDirectory({ stateDir }: Pick<Config, 'stateDir'>): string
   return join(stateDir, 'scratch');
 }
 
-/** Returns the directory in which the drills of a cluster create their private subdirectories. */
 export function drillDirectory(
   { stateDir, clusters, watched }: Pick<Config, 'stateDir' | 'clusters' | 'watched'>,
   cluster: string,

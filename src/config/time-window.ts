@@ -7,7 +7,6 @@ export interface WindowState {
   readonly nextMs: number | undefined;
 }
 
-/** Determines whether a proof or maintenance window is open. */
 export function windowAt(window: TimeWindow | undefined, nowMs: number): WindowState {
   if (window === undefined) return { open: false, startedMs: undefined, nextMs: undefined };
   const runs = runsOf(window.cron, window.timeZone);

@@ -130,7 +130,6 @@ class Daemon {
   #config: Config;
   #loadedMs: number;
   #reloading: Promise<void> = Promise.resolve();
-  /** Why the last reload was refused. */
   #refusal: string | undefined;
 
   /** @param exit called when the daemon must be restarted to continue */
@@ -486,7 +485,6 @@ class Daemon {
   }
 }
 
-/** Returns the problems of the daemon itself. */
 function ownFindings({ reasons }: ReadyReport): Finding[] {
   return reasons.flatMap(({ cluster, code, message }) =>
     cluster === undefined && Object.hasOwn(FINDINGS, code) ? [{ code: code as Finding['code'], measured: message }] : [],

@@ -140,7 +140,6 @@ export class Scheduler {
     return [...this.#controllers.values()].map((controller) => controller.status());
   }
 
-  /** Returns the time since the loop last ran. */
   sinceTickMs(): number {
     return this.#ports.clock.monotonicMs() - this.#tickedMs;
   }

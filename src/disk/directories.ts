@@ -1,4 +1,3 @@
-/** Syncs and removes directories. */
 import { open, rmdir, rm, unlink } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ignoreErrno, isErrno } from '../util/errno.ts';

@@ -361,7 +361,6 @@ export class WorkingStores {
   readonly #listCandidates: () => readonly string[];
   readonly #failed = new Set<string>();
 
-  /** @param listCandidates returns the names of the stores that the backup has not dropped */
   constructor(listCandidates: () => readonly string[]) {
     this.#listCandidates = listCandidates;
   }

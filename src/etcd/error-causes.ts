@@ -81,7 +81,6 @@ export function memberErrorOf(thrown: unknown): MemberError {
   return { ...errorDetails(thrown), ...(thrown instanceof ConnectionError ? { connection: thrown.failure } : {}) };
 }
 
-/** Strips internal fields from an error that is serialized to JSON. */
 export function withoutInternalFields({ code, message, hint }: MemberError): ErrorDetails {
   return { code, message, ...(hint === undefined ? {} : { hint }) };
 }

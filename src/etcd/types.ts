@@ -27,7 +27,6 @@ export interface ClusterAccess {
   readonly dialTimeoutMs: number;
   /** A snapshot fails if no data arrives for this long. */
   readonly streamIdleTimeoutMs: number;
-  /** Whether to discover more endpoints from the member list. */
   readonly discover: boolean;
   /** If set, remembered members stand in while no endpoint responds. */
   readonly knownMembers?: KnownMembersUse | undefined;

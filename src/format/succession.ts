@@ -113,7 +113,6 @@ export function asWithdrawn(succession: Succession): Succession {
   return { ...succession, withdrawn: true };
 }
 
-/** Returns the record with a choice that overrides all earlier ones. */
 export function withChoice(succession: Succession, clusterId: string, now: Date, reason?: string): Succession {
   const why = reason === undefined ? {} : { reason: sanitizeText(reason) };
   return { ...succession, choice: { clusterId, serial: (succession.choice?.serial ?? 0) + 1, time: now.toISOString(), ...why } };

@@ -90,7 +90,6 @@ export interface Manifest {
   /** The number of voters in the member list. */
   readonly voters?: number;
   readonly proof?: Proof;
-  /** Why there is no proof. */
   readonly unproved?: { readonly code: string; readonly reason: string };
   /** Members that differed from the file in two comparisons, while another member matched it, or that have diverged. */
   readonly disagreement?: {
@@ -164,7 +163,6 @@ export interface KubernetesNeeds {
     /** `yes` if the configuration is among the files that are stored with the backup. */
     readonly stored: 'yes' | 'no';
   };
-  /** Why no configuration was tested. */
   readonly untried?: string;
   /** The encryption keys needed to read the values in the snapshot. Entries with unreadable values come first. */
   readonly keys?: readonly NeededKey[];

@@ -1,4 +1,3 @@
-/** Parses and binds listen addresses. */
 import type { AddressInfo, Server } from 'node:net';
 import { WardenError } from '../errors.ts';
 import { withTimeout } from '../util/timeouts.ts';

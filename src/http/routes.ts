@@ -13,7 +13,6 @@ const CACHE_TTL_MS = 1_000;
 const PROBE_METHODS = ['GET', 'HEAD', 'OPTIONS'];
 
 export interface PageOptions {
-  /** The result of {@link acceptedHosts}. */
   readonly hosts: ReadonlySet<string>;
   /** If false, the status page and /readyz hide addresses, member names and errors. */
   readonly details: boolean;
@@ -73,7 +72,6 @@ export interface ApiOptions {
   readonly source: ApiSource;
   /** Called for each request. If it returns undefined, the request is rejected. */
   readonly token: () => string | undefined;
-  /** The result of {@link acceptedHosts}. */
   readonly hosts: ReadonlySet<string>;
 }
 

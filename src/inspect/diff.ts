@@ -44,7 +44,6 @@ export interface DiffOptions {
   /** Compares a key that exists on both sides. Default: by revision within the same history, otherwise by value. */
   readonly compare?: ((before: SideKey, after: SideKey) => 'same' | 'changed') | undefined;
   readonly signal: AbortSignal;
-  /** Updated during the comparison. */
   readonly counts: DiffCounts;
 }
 

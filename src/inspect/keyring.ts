@@ -6,7 +6,6 @@ import { encryptionOf } from './display/kubernetes.ts';
 import { safeLine } from './display/text.ts';
 import { prefixRange } from './range.ts';
 
-/** Why a value stays encrypted. */
 interface Obstacle {
   readonly fault: DecryptFault | 'not-requested' | 'no-configuration';
   readonly reason: string;

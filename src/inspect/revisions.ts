@@ -161,7 +161,6 @@ export class DeletionSearch {
   #deletions = 0;
   #hasOverflowed = false;
 
-  /** @param maxRevisions the maximum number of revisions to track */
   constructor(maxRevisions = MAX_REVISIONS) {
     this.#maxRevisions = maxRevisions;
   }

@@ -42,7 +42,6 @@ export const PREFIX_DEPTH = 2;
 /** Prefixes are truncated because a key can be a megabyte long. */
 const MAX_DISPLAY_LENGTH = 120;
 
-/** Formats a prefix for use in a message. */
 export function displayPrefix(prefix: Buffer | undefined): string {
   if (prefix === undefined) return '(many small prefixes)';
   if (prefix.length === 0) return '(no separator)';

@@ -15,7 +15,6 @@ export interface OpenedSnapshot {
 export interface OpenSnapshotOptions {
   readonly catalog?: Catalog | undefined;
   readonly stores: readonly Store[];
-  /** The age private keys, for encrypted snapshots. */
   readonly identities?: readonly string[] | undefined;
   readonly signal: AbortSignal;
   readonly store?: string | undefined;
@@ -61,7 +60,6 @@ export interface KeyRange {
   readonly to?: Buffer | undefined;
 }
 
-/** The keys of a snapshot, in byte order. */
 export interface KeyDirectory {
   /** That of the snapshot's file. */
   readonly isRemote?: boolean | undefined;

@@ -10,7 +10,6 @@ import type { Json, JsonObject, StoredObject } from './types.ts';
 
 type Rule = (draft: Draft) => void;
 
-/** The rules by API group and kind. */
 const RULES: Readonly<Record<string, readonly Rule[]>> = {
   '/Service': [service],
   '/Pod': [pod, tokenVolumes],

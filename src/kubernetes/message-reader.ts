@@ -126,7 +126,6 @@ const CBOR_MAPS = 0xa0;
 /** Receives the fields in table order. Returns undefined if JSON cannot represent them. */
 type Form = (first: Value, second: Value, third: Value) => Json | undefined;
 
-/** The special forms by message name. */
 const SPECIAL_FORMS: ReadonlyMap<string, Form> = new Map<string, Form>(
   Object.entries({
     [MAP_ENTRY]: (key = '', value = '') => [jsonOf(key)!, jsonOf(value)!],

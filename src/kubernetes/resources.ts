@@ -7,7 +7,6 @@ import { type Row, TABLE } from './resources-table.ts';
 /** The prefix under which an API server stores its objects, unless `--etcd-prefix` overrides it. */
 export const REGISTRY = '/registry';
 
-/** The prefix of Kubernetes objects in OpenShift. */
 export const OPENSHIFT_KUBERNETES = '/kubernetes.io';
 /** The prefix under which the OpenShift API server stores its objects. */
 export const OPENSHIFT = '/openshift.io';
@@ -46,7 +45,6 @@ function resourceFrom([group, version, kind, plural, shortNames, namespaced, pat
 /** The kinds that Kubernetes itself stores in etcd. */
 export const RESOURCES: readonly Resource[] = [...TABLE, ...OTHER_RELEASE_ROWS].map(resourceFrom);
 
-/** The kinds of OpenShift's own API server. */
 export const OPENSHIFT_RESOURCES: readonly Resource[] = OPENSHIFT_ROWS.map((row) => ({ ...resourceFrom(row), registry: OPENSHIFT }));
 
 export function customResources(definitions: Iterable<StoredObject>): Resource[] {
@@ -120,7 +118,6 @@ export function keyOf(resource: Resource, namespace: string, name: string, regis
   return Buffer.concat([prefixOf(resource, namespace, registry), Buffer.from(name)]);
 }
 
-/** The key prefix of all objects of a kind, optionally limited to one namespace. */
 export function prefixOf(resource: Resource, namespace = '', registry = resource.registry): Buffer {
   const { path, namespaced } = resource;
   return Buffer.from(`${rootOf(registry ?? REGISTRY)}${path}/${namespaced && namespace !== '' ? `${namespace}/` : ''}`);

@@ -30,7 +30,6 @@ const DOTTED = /^\d+(?:\.\d+){2,}$/;
 /** The maximum length of an inline collection, in JSON characters, so that a line stays under 100 characters. */
 const MAX_INLINE_LENGTH = 80;
 
-/** Renders one document, without comments. */
 export function yamlOf(value: Json): string {
   const document = new Document(value, { schema: 'core', compat: 'yaml-1.1', aliasDuplicateObjects: false, sortMapEntries: inOrder });
   visit(document, {

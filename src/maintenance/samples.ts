@@ -13,7 +13,6 @@ export interface Sample {
   readonly timeMs: number;
   /** The cluster ID in hex. */
   readonly clusterId: string;
-  /** The highest revision among all members. */
   readonly revision: bigint;
   readonly sizes: readonly Omit<Samples['sizes'][number], 'timeMs'>[];
 }

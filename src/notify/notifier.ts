@@ -25,7 +25,6 @@ export interface NotifierPorts {
   readonly fetchFiringAlerts: typeof fetchFiringAlerts;
   readonly record?: NoticeRecord;
   readonly sender: string;
-  /** Aborted when the daemon stops. */
   readonly signal: AbortSignal;
 }
 

@@ -1,6 +1,5 @@
 import type { Step } from '../step.ts';
 
-/** A problem that receivers are notified about. */
 export interface Condition {
   /** Undefined if the problem concerns the daemon itself. */
   readonly cluster: string | undefined;
@@ -49,7 +48,6 @@ export interface Notice extends Condition {
 
 /** Remembers across restarts what each receiver was told. */
 export interface NoticeRecord {
-  /** Returns the resolutions that are due for recorded problems. */
   endingsFor(receiver: string): Notice[];
   openCodesOf(cluster: string | undefined): string[];
   noteDelivery(receiver: string, notice: Notice): void;

@@ -53,7 +53,6 @@ export class StoredRecord {
     return this.#list(format.batchesPrefix(this.cluster), startAfter);
   }
 
-  /** Runs a request when the limit for this store allows it. */
   async request<T>(call: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const result = await this.#requests.run(() => call(this.#signal), this.#signal);
     this.#onResponse?.();

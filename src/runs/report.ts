@@ -32,7 +32,6 @@ export interface RunReport extends Omit<Gaps, 'isExceeded'> {
   readonly uncounted: readonly Times[];
   readonly restores: readonly Restore[];
   readonly runs: readonly Recorded[];
-  /** The backups that exist, but are not in the record. */
   readonly unrecordedBackups: readonly string[];
   /** The results that are stored with existing backups, from the time before the record. */
   readonly earlierChecks: readonly EarlierCheck[];

@@ -39,7 +39,6 @@ export interface BackupRun extends Entry {
   readonly proved?: true | undefined;
 }
 
-/** A verification or a drill of one copy. */
 export interface CheckRun extends Entry {
   readonly kind: 'verify' | 'drill';
   readonly outcome: 'ok' | 'failed' | 'inconclusive';

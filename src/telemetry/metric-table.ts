@@ -8,7 +8,6 @@ export interface MetricDefinition {
   readonly type: 'counter' | 'gauge' | 'histogram';
   readonly help: string;
   readonly labels: readonly string[];
-  /** The upper bounds of the histogram buckets. */
   readonly buckets?: readonly number[];
   /** The possible label values, for the documentation. */
   readonly values?: string | undefined;

@@ -16,7 +16,6 @@ export interface Metrics {
   remove<N extends MetricName>(name: N, labels: Labels<N>): void;
   /** Removes the series of a cluster that a reload dropped: all of them, or those of the matching metrics. */
   forgetCluster(cluster: string, names?: RegExp): void;
-  /** Removes the series of a store that the cluster no longer has. */
   forgetStore(cluster: string, store: string): void;
   text(): Promise<string>;
   readonly contentType: string;

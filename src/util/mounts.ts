@@ -89,7 +89,6 @@ export function isWithin(path: string, directory: string): boolean {
 /** These wait for a server. A lookup below `autofs` waits for its mount. */
 const SHARE_TYPES = /^(?:nfs4?|cifs|smb3|ceph|9p|afs|lustre|gpfs|beegfs|pvfs2|virtiofs|autofs)$/;
 
-/** Whether this is a network or FUSE mount. */
 export function isShare(mount: Mount | undefined): boolean {
   return mount !== undefined && (SHARE_TYPES.test(mount.type) || FUSE_TYPES.test(mount.type));
 }

@@ -154,7 +154,6 @@ export function formatBytes(bytes: number): string {
   return `${bytes < 0 ? '-' : ''}${value.toFixed(digits)} ${units[unit]}`;
 }
 
-/** Other spellings of the units. */
 const DURATION_SPELLINGS: Readonly<Record<string, RegExp>> = {
   ms: /^(ms|msec|millis)$/,
   s: /^s(ecs?|econds?)?$/,

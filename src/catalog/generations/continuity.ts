@@ -11,7 +11,6 @@ import { currentGeneration, generationsOutlivedBy } from './states.ts';
 import type { Generation, LiveCluster, ObservedCluster, ObservedMembers } from './types.ts';
 
 export type DetectedGeneration =
-  /** The cluster has no backup yet. */
   | { readonly kind: 'first' }
   /** `parent` is the newest backup of this generation. */
   | { readonly kind: 'same'; readonly generationId: string; readonly parent: string }

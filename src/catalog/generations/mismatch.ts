@@ -53,7 +53,6 @@ export function howToRuleOutCopy(backup: Backup | undefined, clusterId: string):
   return `make sure that backup ${backup.id}, which ${hostTextOf(backup)} took, is not from a copy of this cluster: \`${diff}\``;
 }
 
-/** @param generation that of the running cluster */
 export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch | undefined {
   if (generation.state === 'clone') {
     const { message, remedy } = describeClone(catalog, generation);

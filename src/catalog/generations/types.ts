@@ -21,7 +21,6 @@ export type GenerationState =
 export interface Generation {
   readonly id: string;
   readonly clusterId: string;
-  /** The ID of its oldest backup. */
   readonly firstId: string;
   readonly state: GenerationState;
   /** An operator has given up its last backup. Like the hold of a backup, this is possible in every state. */

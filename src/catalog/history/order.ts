@@ -96,7 +96,6 @@ export interface HistorySpan {
   readonly times: { readonly fromMs: number; readonly toMs: number } | undefined;
 }
 
-/** @returns the spans by generation ID */
 export function historySpansOf(
   backups: readonly Pick<Backup, 'generationId' | 'manifest' | 'timeMs' | 'doubt'>[],
 ): ReadonlyMap<string, HistorySpan> {

@@ -22,7 +22,6 @@ export interface Removal {
   readonly removed: readonly string[];
   /** The manifest or data of a kept backup, or smaller objects that the store keeps. A later sweep retries them. */
   readonly kept: readonly KeptObject[];
-  /** Why the backup was spared. */
   readonly reason?: string;
 }
 

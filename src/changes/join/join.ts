@@ -316,7 +316,6 @@ async function* readSegmentEntries(
     );
 }
 
-/** Whether every entry can be read. */
 async function isIntact(store: Store, segment: Segment, options: JoinOptions): Promise<boolean> {
   const { key, encrypted } = segment;
   if (encrypted && (options.identities ?? []).length === 0) return false;

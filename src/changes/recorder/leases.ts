@@ -33,7 +33,6 @@ export class LeaseEntries {
     if (this.#open === 0) for (const resolve of this.#idle.splice(0)) resolve();
   }
 
-  /** Returns and clears the entries for the local segment. */
   drain(): readonly Buffer[] {
     const entries = this.#entries;
     this.#entries = [];

@@ -92,7 +92,6 @@ export class Recorder {
     return this.#raft;
   }
 
-  /** Fingerprints of the last recorded changes. */
   get records(): readonly string[] {
     return this.#tail.records;
   }

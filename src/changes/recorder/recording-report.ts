@@ -31,10 +31,8 @@ export interface RecordingReport {
   readonly uploaded?: Omit<StoredChange, 'storedMs'> | undefined;
   /** Bytes waiting in the local directory. */
   readonly waitingBytes: number;
-  /** Why a full backup is needed now. */
   readonly need: { readonly reason: BreakReason; readonly sinceMs: number } | undefined;
   readonly broken: { readonly reason: BreakReason; readonly count: number } | undefined;
-  /** Why recording or uploading is delayed. */
   readonly problem: string | undefined;
   /** Why nothing is recorded until an operator acts, and what to do. */
   readonly refusal?: string | undefined;

@@ -49,7 +49,6 @@ export async function connectToCluster(
 export interface KnownBackups {
   /** Undefined if no store responds. */
   readonly generation: DetectedGeneration['kind'] | undefined;
-  /** The newest usable backup of the cluster's current generation. */
   readonly backup: NewestBackup | undefined;
 }
 

@@ -309,7 +309,6 @@ export class Tail {
     return this.#known.find(({ main }) => main > revision)?.main;
   }
 
-  /** The fingerprints, in the same format as in manifests. */
   get records(): string[] {
     return this.#known.map((each) => this.#textOf(each));
   }
@@ -328,7 +327,6 @@ export class Tail {
     return this.#known.some(({ main }) => main === revision);
   }
 
-  /** Whether a different change is known for the revision of this record. */
   contradicts(record: FirstRecord): boolean {
     const known = this.#known.find(({ main }) => main === record.main);
     return known !== undefined && this.#textOf(known) !== fingerprintOf(record, this.#salt);

@@ -1,4 +1,3 @@
-/** Writes the entries of several segments as a single segment. */
 import type { ArchiveWriter } from '../../archive/archive-writer.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import type { WardenError } from '../../errors.ts';

@@ -20,7 +20,6 @@ export interface BadEndpoint {
 const DEFAULT_PORT = 2379;
 const SCHEME = /^([a-z][a-z0-9+.-]*):\/\//i;
 
-/** @param secureByDefault whether an address without a scheme is https */
 export function tryParseEndpoint(address: string, secureByDefault: boolean): Endpoint | BadEndpoint {
   const parts = splitAddress(address);
   const mistake = findSyntaxMistake(parts) ?? findIPv6Mistake(parts);

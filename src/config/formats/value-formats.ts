@@ -1,4 +1,3 @@
-/** Parses and validates option values. */
 import { resolve } from 'node:path';
 import { plural } from '../../util/words.ts';
 import { checkBucket, checkContainer, isBlobAddress, NAME, NAME_EXPECTED, normalizePrefix } from './store-address.ts';
@@ -41,7 +40,6 @@ export class BadValue extends Error {
 
 export interface FormatContext {
   readonly now: Date;
-  /** The base directory for relative paths. */
   readonly directory: string;
   readonly credentialPath: (name: string) => string;
   readonly origin?: Origin;

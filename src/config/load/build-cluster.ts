@@ -1,4 +1,3 @@
-/** Builds the configuration of a cluster. */
 import { createPublicKey } from 'node:crypto';
 import { isImageInPod, secretKeyHint } from '../../util/container.ts';
 import { orUndefined } from '../../util/values.ts';

@@ -1,4 +1,3 @@
-/** Builds the top level of the configuration. */
 import { isLoopback } from '../formats/endpoint.ts';
 import { DAEMON_OPTIONS, NOTIFY_KINDS, type NotifyKind, secretOptionOf, urlOptionOf } from '../options/daemon.ts';
 import type { Section } from './section.ts';

@@ -1,4 +1,3 @@
-/** Builds the configuration of a store. */
 import { isLoopback } from '../formats/endpoint.ts';
 import { checkAmazonBucket, checkGoogleBucket } from '../formats/store-address.ts';
 import { AZURE_STORE_OPTIONS, GS_STORE_OPTIONS, LOCAL_STORE_OPTIONS, S3_STORE_OPTIONS, STORE_LIFECYCLE_OPTIONS } from '../options/store.ts';

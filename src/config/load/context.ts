@@ -4,7 +4,6 @@ import type { Environment, Flags } from './given-values.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Entry, Given } from './schema.ts';
 
-/** State that the loading steps share. */
 export interface LoadContext {
   readonly flags: Flags;
   /** Cluster options whose flags override the file. */

@@ -1,4 +1,3 @@
-/** Collects option values from the file, environment variables and flags. */
 import { camelCase } from '../options/flags.ts';
 import { envName, flagName, type Option, type RawValue } from '../options/option.ts';
 import type { ConfigProblem } from './problems.ts';

@@ -25,7 +25,6 @@ export interface ConfigProblem {
   readonly isForeignFile?: true | undefined;
 }
 
-/** Describes a file that could not be read. */
 export function unreadable(path: string, error: unknown): Pick<ConfigProblem, 'suggestion' | 'deniedFile'> {
   return { suggestion: readFailure(error), ...(isDenied(error) && { deniedFile: path }) };
 }

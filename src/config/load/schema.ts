@@ -23,7 +23,6 @@ export interface GivenValue {
 
 export type Given = ReadonlyMap<string, GivenValue>;
 
-/** An option of a section with its final value. */
 export interface Entry extends Pick<GivenValue, 'isOff' | 'isAdded' | 'secret'> {
   readonly option: Option;
   /** Full path, such as `clusters.prod.backup.maxAge`. */

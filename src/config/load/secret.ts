@@ -35,7 +35,6 @@ export interface SecretRequest {
   readonly trimSpaces: boolean;
 }
 
-/** The secret was read, but its content is invalid. */
 export class UnusableSecret extends WardenError {
   readonly expected: string;
 
@@ -157,7 +156,6 @@ function reference(text: string, entry: Entry, context: SecretContext): Secret |
   return undefined;
 }
 
-/** Whether the configuration file contains this secret in plaintext. */
 export function isPlain(entry: Entry): boolean {
   return (
     entry.origin.kind === 'file' &&

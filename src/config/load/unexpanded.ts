@@ -24,7 +24,6 @@ export interface UnexpandedValue {
   readonly warning: string;
 }
 
-/** Returns the valid values that contain a reference. */
 export function unexpandedValuesOf(entries: readonly Entry[], env: Environment): UnexpandedValue[] {
   return entries.flatMap((entry) => {
     const explanation = explainEntry(entry, env);

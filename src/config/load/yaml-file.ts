@@ -255,7 +255,6 @@ function startOf(node: unknown): number | undefined {
 // document for each alias.
 
 interface YamlIndex {
-  /** Each key that repeats an earlier one of its map. */
   readonly duplicateKeys: readonly Scalar[];
   readonly aliasTargets: ReadonlyMap<Alias, Node | undefined>;
 }

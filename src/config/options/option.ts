@@ -33,7 +33,6 @@ export type FormatName =
   | 'key-prefix'
   | 'user';
 
-/** Formats whose value can be a list. */
 export const LISTS: ReadonlySet<FormatName> = new Set([
   'endpoints',
   'names',
@@ -47,7 +46,6 @@ export const LISTS: ReadonlySet<FormatName> = new Set([
 /** A value from a file, an environment variable or a flag, before it is parsed. */
 export type RawValue = string | number | boolean | readonly string[];
 
-/** Where a value comes from. */
 export type Origin =
   | { readonly kind: 'default' }
   /** Line and column start at 1. Line 0 means the whole file. A cluster inherits a value from `clusterDefaults`. */

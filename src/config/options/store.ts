@@ -59,7 +59,6 @@ function connectionOptions(type: ObjectStoreType) {
   ] as const;
 }
 
-/** Timeout, retry and rate limit options that all object stores share. */
 function limitOptions(type: ObjectStoreType) {
   return [
     {

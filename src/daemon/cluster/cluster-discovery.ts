@@ -91,7 +91,6 @@ export class ClusterDiscovery {
     return this.#config?.watched === undefined ? [] : this.statuses();
   }
 
-  /** Whether no scan has succeeded or failed yet. */
   get isFirstScanPending(): boolean {
     return this.#isFirstScanPending;
   }
@@ -317,7 +316,6 @@ class DiscoveredCluster {
     this.#recordMetrics();
   }
 
-  /** Starts the work that is due. */
   tick(nowMs: number): void {
     if (this.#schedules === undefined || this.isDismissed) return;
     const { verification, drills, protection } = this.#schedules;

@@ -1,4 +1,3 @@
-/** Records job results as metrics. */
 import type { BackupResult } from '../../backup/backup.ts';
 import type { PruneLine } from '../../backup/cleanup/prune.ts';
 import type { ClusterConfig } from '../../config/types.ts';

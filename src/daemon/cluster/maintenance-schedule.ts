@@ -21,7 +21,6 @@ interface MaintenanceContext extends ClusterContext {
   readonly partitionedMs?: () => Readonly<Record<string, number>>;
 }
 
-/** Why the daemon requests a round. */
 type Cause = 'schedule' | 'threshold' | 'no-space' | 'again' | 'retry';
 
 /** Times are in Unix milliseconds. */

@@ -55,7 +55,6 @@ export interface ClusterSignals {
   readonly crossed: readonly string[];
   /** With one or two voters: a file is about to reach its quota although it has free pages, and grows at this rate. */
   readonly outOfRoom?: { readonly fileBytesPerSecond: number };
-  /** The IDs of the members that respond. */
   readonly reachable: readonly string[];
   /** No probe has found a quorum for longer than an election takes. */
   readonly noQuorum: boolean;

@@ -19,7 +19,6 @@ interface RepairFacts extends StoredBackups {
   readonly maxAgeMs: number;
   /** The latest time at which a backup was due. Undefined without a schedule. */
   readonly lastSlotMs: number | undefined;
-  /** When this daemon last finished a backup. */
   readonly lastSuccessMs: number | undefined;
   /** Missing copies are being made, or are about to be. */
   readonly isCopying: boolean;

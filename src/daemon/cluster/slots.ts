@@ -49,7 +49,6 @@ export interface SlotContext {
 
 export interface Decision {
   readonly state: SlotState;
-  /** The slot to run now. */
   readonly start: number | undefined;
   /** The slot to run was missed at its scheduled time. */
   readonly caughtUp: boolean;

@@ -13,7 +13,6 @@ export class VerificationSchedule {
   readonly #context: ClusterContext;
   readonly #work: ScheduledTask;
   #config: ClusterConfig;
-  /** When this process last started a run. */
   #startedMs = -Infinity;
 
   /** @param onRunEnd called after a run, to read the results from the stores */

@@ -24,9 +24,7 @@ export interface ChildOptions {
   readonly configuration: string;
   readonly logger: Logger;
   readonly progress: (event: ProgressEvent) => void;
-  /** Called with the process ID. */
   readonly started?: ((pid: number) => void) | undefined;
-  /** Called for every message from the job. */
   readonly alive?: () => void;
   readonly signal: AbortSignal;
   /** Signals to the job that other jobs are waiting for it. */
@@ -44,14 +42,12 @@ export interface ChildOptions {
   /** How long to wait for a killed process to exit. */
   readonly killTimeoutMs?: (() => number) | undefined;
   readonly environment?: NodeJS.ProcessEnv;
-  /** Other jobs that share the process. */
   readonly hostedJobs?: HostedJobs | undefined;
   /** Overrides the entry point, for tests. */
   readonly main?: string;
 }
 
 export interface HostedJobs {
-  /** Called once, when the process is ready for messages. */
   readonly connected: (send: (message: ParentMessage) => void) => void;
   readonly handleMessage: (id: string, message: ChildMessage) => void;
 }

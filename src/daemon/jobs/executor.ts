@@ -131,7 +131,6 @@ function restrictMembers(clusters: Config['clusters'], kind: JobKind): Config['c
   return Object.fromEntries(Object.entries(clusters).map(([name, cluster]) => [name, withOnlyConfirmedMembers(cluster)]));
 }
 
-/** Returns the absolute paths of the local stores. */
 function directoriesOf(stores: readonly StoreConfig[]): string[] {
   return stores.flatMap((store) => (store.type === 'local' ? [resolve(store.path)] : []));
 }

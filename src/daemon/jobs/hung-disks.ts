@@ -111,7 +111,6 @@ export class DiskMonitor {
     }
   }
 
-  /** Probes the disks that have not been probed recently. */
   tick(): void {
     for (const monitored of this.#monitored.values()) if (this.#sinceMs(monitored) >= PROBE_INTERVAL_MS) this.#probe(monitored);
   }

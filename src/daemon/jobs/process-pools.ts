@@ -177,12 +177,10 @@ export interface HostedJobOptions extends Pick<
 
 export interface ProcessOptions extends Pick<ChildOptions, 'signal'> {
   readonly hostedJobs: HostedJobs;
-  /** Called with the process ID. */
   readonly started: (pid: number) => void;
   readonly latest: () => HostedJobOptions;
 }
 
-/** Runs the process until the signal aborts. */
 export type OpenProcess = (options: ProcessOptions) => Promise<unknown>;
 
 interface SharedProcessOptions {
@@ -232,7 +230,6 @@ export class SharedProcess {
     open({ signal: this.#stop.signal, hostedJobs, started, latest: () => this.#latest }).then(() => end(), end);
   }
 
-  /** Whether the process accepts more jobs. */
   get isOpen(): boolean {
     return !this.#stop.signal.aborted;
   }

@@ -40,7 +40,6 @@ export type JobExecutor = (
     yieldSignal: AbortSignal;
     progress: (event: ProgressEvent) => void;
     alive: () => void;
-    /** Reports that the job is blocked on a hung disk. */
     stuck: () => void;
   },
 ) => Promise<unknown>;
@@ -198,7 +197,6 @@ export class JobQueue {
     else entry?.stop.abort(new WardenError('interrupted', reason));
   }
 
-  /** Requests that all running jobs stop. */
   stop(reason: string): void {
     for (const { stop } of this.#inState('running')) stop.abort(new WardenError('interrupted', reason));
   }
@@ -325,7 +323,6 @@ export class JobQueue {
   }
 }
 
-/** Whether jobs of this kind are too minor to show on the status page. */
 export function isMinorJob(kind: JobKind): boolean {
   const { lane } = JOBS[kind];
   return lane === 'light' || lane === 'doctor';

@@ -252,7 +252,6 @@ export type JobRequest = { [V in JobKind]: { readonly kind: V; readonly request:
 /** What the job sends back, as JSON. */
 export type JobResult<V extends JobKind> = Awaited<ReturnType<(typeof JOBS)[V]['run']>>;
 
-/** @throws WardenError */
 export function runJob(job: JobRequest, context: JobContext): Promise<unknown> {
   return withHeadroom(context.config, job.request.cluster, () => dispatch(job, context));
 }
@@ -275,7 +274,6 @@ function withClusterStores<Result>(
 }
 
 interface VerifyRequest extends ClusterRequest {
-  /** Backup IDs, or all backups of the cluster. */
   readonly which: 'all' | readonly string[];
   readonly level: VerifyLevel;
   /** Verify the copies of this store only. */

@@ -66,7 +66,6 @@ type Send = (message: ChildMessage) => void;
 
 export function serveJob(runJob: RunJob): void {
   const own = new RunningJob(runJob, send);
-  /** The jobs that share this process (process-pools.ts). */
   const hostedJobs = new Map<string, RunningJob>();
   const abort = (reason: string): void => {
     for (const job of [own, ...hostedJobs.values()]) job.abort(reason);

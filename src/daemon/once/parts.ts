@@ -12,7 +12,6 @@ import type { VerifyLine } from '../../verify/verify.ts';
 import type { StoredBackups } from '../cluster/post-backup/stored-backups.ts';
 import type { JobKind, JobResult } from '../jobs/registry.ts';
 
-/** Collects how the jobs of one cluster ended. */
 export class JobResults {
   readonly #ended: { readonly kind: JobKind; readonly result: unknown }[] = [];
 

@@ -31,7 +31,6 @@ export interface PageParts {
   /** The names of clusters that were permanently retired. */
   readonly dismissed?: readonly string[];
   readonly jobs: readonly JobView[];
-  /** Adds next steps to findings. */
   readonly advise?: (findings: readonly Finding[], status: ClusterStatus) => readonly Finding[];
 }
 

@@ -25,9 +25,7 @@ export interface DaemonHealth {
   readonly pending?: readonly string[];
   /** Processes that are blocked on disks. */
   readonly stuck?: readonly StuckProcess[];
-  /** Problems with the discovery of unconfigured clusters. */
   readonly discoveryFindings?: readonly Finding[];
-  /** Adds next steps to findings. */
   readonly advise?: (findings: readonly Finding[], status: ClusterStatus) => readonly Finding[];
 }
 

@@ -354,7 +354,6 @@ const REJECTIONS: readonly { readonly text: string; readonly code: ErrorCode; re
   },
 ];
 
-/** @param what the method and endpoint of the call */
 function explainMembershipRejection(details: string, what: string, cause: Error): WardenError | undefined {
   const rejection = REJECTIONS.find(({ text }) => details.includes(text));
   return rejection === undefined

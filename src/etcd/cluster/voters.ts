@@ -78,7 +78,6 @@ export function successorIn(view: Pick<ClusterView, 'members'>, leader: Pick<Mem
 
 // Decides whether a member that does not respond is down, or only unreachable from this host. Pure.
 
-/** The raft connections of one member. */
 export interface PeerLinks {
   readonly id: bigint;
   readonly hasLeader: boolean;
@@ -88,7 +87,6 @@ export interface PeerLinks {
 
 export interface PresenceFacts extends Pick<ClusterView, 'members' | 'quorum'> {
   readonly links: readonly PeerLinks[];
-  /** How long this host has waited for the members. */
   readonly waitedMs: number;
 }
 
@@ -130,7 +128,6 @@ export function isBriefHang(error: MemberError | undefined, waitedMs: number): b
   return isHang(error) && waitedMs < MIN_HANG_MS;
 }
 
-/** Whether the request timeout or the dial timeout expired. */
 export function isHang(error: MemberError | undefined): boolean {
   return error?.code === 'timeout' || error?.connection === 'dial-timeout';
 }

@@ -42,7 +42,6 @@ export interface HashOptions {
   readonly byKey?: boolean;
 }
 
-/** The fields of a voter that the comparison needs. */
 export type Hashable = Pick<Member, 'id' | 'name' | 'learner' | 'endpoint' | 'status' | 'reachable' | 'error'>;
 
 /**

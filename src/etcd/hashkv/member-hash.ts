@@ -41,7 +41,6 @@ export function unidentifiedText(endpoint: string): string {
 type HashTarget = Pick<MemberStatus, 'endpoint' | 'clusterId' | 'memberId' | 'dbSizeInUse' | 'balanced'>;
 
 export interface HashRequest {
-  /** The member's name, for messages. */
   readonly label: string;
   /** 0n means the latest revision, whose hash is always computed. For other revisions a member may return a cached hash. */
   readonly revision: bigint;

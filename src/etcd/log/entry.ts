@@ -132,7 +132,6 @@ function textEntry(text: string, envelope: UnwrappedLine): Entry {
   return entry(envelope, { time: '', level: 'bare', message: text, etcd: false });
 }
 
-/** @param name the level as zap, raft or capnslog writes it */
 function levelOf(name: string): Entry['level'] {
   if (/^(?:panic|fatal|C$)/i.test(name)) return 'fatal';
   return /^(?:error|dpanic|E$)/i.test(name) ? 'error' : 'info';

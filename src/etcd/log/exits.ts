@@ -9,7 +9,6 @@ export interface Exit extends Pick<Fault, 'code' | 'cause' | 'text'> {
   readonly verdict: string;
   /** False if the log only shows an error, or that etcd waits. */
   readonly hasExited: boolean;
-  /** How often the log shows this exit. */
   readonly times: number;
   readonly timeMs: number | undefined;
   /** `start`: a new process has started, and has neither failed nor succeeded yet. */

@@ -1,4 +1,3 @@
-/** Renders findings and their next steps. */
 import type { Finding } from '../../doctor/types.ts';
 import { memberNameOf, type Note, purposeOf, screenLinesOf, type Step, wherePrefix } from '../../step.ts';
 import { findingTextOf } from '../../telemetry/findings/findings.ts';

@@ -85,7 +85,6 @@ export interface PageStore {
   readonly rules?: string | undefined;
   /** The number of backups that the store keeps only until another store has them. */
   readonly waiting?: number | undefined;
-  /** The number of backups that the store should have but does not. */
   readonly missing: number;
   /** A directory that is expected to lack backups, because another host takes them. */
   readonly isIdle?: boolean | undefined;

@@ -17,7 +17,6 @@ import { SCRIPT } from './script.ts';
 import { STYLES } from './styles.ts';
 import { newestLabelOf, protectionOf, summarize } from './summary.ts';
 
-/** The page, both uncompressed and gzipped. */
 export interface RenderedPage {
   readonly plain: Buffer;
   readonly zipped: Buffer;
@@ -69,7 +68,6 @@ function hashOf(text: string): string {
 const STYLE_ELEMENT = constant(`<style>${STYLES}</style>`);
 const SCRIPT_ELEMENT = constant(`<script>${SCRIPT}</script>`);
 
-/** With up to this many clusters, all are expanded. */
 const MAX_EXPANDED_CLUSTERS = 2;
 const VERDICT_ORDER: readonly Verdict[] = ['bad', 'warn', 'unknown', 'ok'];
 

@@ -144,7 +144,6 @@ function subject(some: readonly PageCluster[], all: readonly PageCluster[]): str
   return some.length === all.length ? `All ${all.length} clusters are` : `${some.length} of ${all.length} clusters are`;
 }
 
-/** Returns the reason for a single cluster, or the names of the clusters that the headline counts. */
 function reasonOf(exposed: readonly PageCluster[]): string {
   if (exposed.length > 1) return `Affected: ${namesOf(exposed)}.`;
   const { findings } = exposed[0]!;

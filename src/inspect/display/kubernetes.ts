@@ -19,7 +19,6 @@ const ENCRYPTED_PREFIX_LENGTH = 'k8s:enc:'.length;
 /** More entries than any real object has. Limits the work for a malicious value. */
 const MAX_ENTRIES = 10_000;
 
-/** Whether the key or the value belongs to an API server. */
 export function isKubernetesKey(key: Buffer, value: Buffer): boolean {
   return isKeyOfApiServer(key, 0, key.length) || isKubernetesProtobuf(value) || isEncryptedAtRest(value);
 }

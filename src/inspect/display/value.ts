@@ -44,7 +44,6 @@ export interface ShowOptions {
 
 const SHOW_HINT = '--show-secrets shows it';
 
-/** Whether a part of the value is masked by default. */
 export function isSecret(key: Buffer, value: Buffer): boolean {
   return isSecretKey(key) || holdsSecret(value, jsonOf(value));
 }
@@ -243,7 +242,6 @@ const SECRET_TEXT = new RegExp(
  */
 const MAX_DEPTH = 200;
 
-/** Fields of a Secret that are not secret. */
 const PUBLIC_FIELDS: ReadonlySet<string> = new Set(['apiVersion', 'kind', 'type', 'immutable']);
 const PUBLIC_METADATA: ReadonlySet<string> = new Set([
   'name',

@@ -24,7 +24,6 @@ const CHUNK_BYTES = 2 ** 18;
 const MERGE_BYTES = 8 * 2 ** 20;
 const MIN_CHUNK_BYTES = 2 ** 16;
 
-/** Iterates over the items of a run. */
 interface ItemCursor {
   readonly bytes: Buffer;
   readonly at: number;

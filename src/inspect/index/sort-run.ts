@@ -96,7 +96,6 @@ export function itemPage(bytes: Buffer, at: number): number {
   return bytes.readUInt32LE(at + ITEM_KEY + bytes.readUInt32LE(at + 4) + REVISION_BYTES + 1);
 }
 
-/** Compares the keys, then the revisions. */
 export function compareItems(a: Buffer, aAt: number, b: Buffer, bAt: number): number {
   const aLength = a.readUInt32LE(aAt + 4);
   const bLength = b.readUInt32LE(bAt + 4);

@@ -13,7 +13,6 @@ import { safeLine } from '../display/text.ts';
 import { afterPrefix, prefixRange } from '../range.ts';
 import type { KeyRange } from '../types.ts';
 
-/** The data of one API server. */
 export interface ApiServer {
   readonly side: DiffSide;
   /** The prefix without a trailing slash. */

@@ -73,7 +73,6 @@ export async function findLargestWriter(
   return tryWithTimeout((signal) => readLiveWriter(cluster, source.status.endpoint, signal));
 }
 
-/** The arguments of the command that shows details. */
 export function summaryArgs({ period }: LargestWriter): readonly string[] {
   return ['changes', '--summary', ...(period === undefined ? [] : ['--since', PERIOD])];
 }

@@ -8,7 +8,6 @@ import { type Levels, type Origin, originOf, Origins } from './origin.ts';
 
 export interface LiveKeyCounts {
   readonly keys: number;
-  /** The size of the keys and values. */
   readonly bytes: number;
   /** The number of writes since each key was created. */
   readonly writes: number;

@@ -77,7 +77,6 @@ function isSame(
 
 /** Enough for a million keys. */
 const SLOTS = 2 ** 20;
-/** The number of slots that are probed for a key. */
 const PROBE_LENGTH = 8;
 /** Each slot holds 64-bit hashes of the key and of its value, in 32-bit words. */
 const WORDS_PER_SLOT = 4;

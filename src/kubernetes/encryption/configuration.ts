@@ -26,7 +26,6 @@ const KINDS = ['EncryptionConfiguration', 'EncryptionConfig'];
 /** The valid key lengths in bytes. */
 const KEY_LENGTHS = { aesgcm: [16, 24, 32], aescbc: [16, 24, 32], secretbox: [32] } as const;
 
-/** Whether a file is worth parsing. */
 export function mayBeConfiguration(text: string): boolean {
   return /["']?kind["']?\s*:\s*["']?Encryption(?:Configuration|Config)\b/.test(text);
 }

@@ -93,7 +93,6 @@ export class KeyTrial {
   readonly #configuration: EncryptionConfiguration | undefined;
   readonly #names = new ResourceNames();
   readonly #groups = new Map<string, Group>();
-  /** The known prefixes by resource. */
   readonly #references = new Map<string, readonly KeyReference[]>();
   /** Whether the configuration encrypts anything. Only then do unencrypted values matter. */
   readonly #encrypts: boolean;

@@ -244,7 +244,6 @@ export function partitionedAmong(members: readonly MemberState[]): MemberState[]
   return others.filter((voter) => isLeftBehind(voter, inQuorum, ({ leader }) => leader !== ''));
 }
 
-/** @param partitionedMsOf for how long a voter has been seen in this state */
 export function withoutPartitioned(members: readonly MemberState[], partitionedMsOf: (id: string) => number): readonly MemberState[] {
   const partitioned = partitionedAmong(members);
   return members.map((member) => (partitioned.includes(member) ? disregarded(member, partitionedMsOf(member.id)) : member));

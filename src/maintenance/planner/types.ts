@@ -240,7 +240,6 @@ export interface ClusterState {
   readonly clusterId: string;
   readonly members: readonly MemberState[];
   readonly alarms: readonly AlarmState[];
-  /** The highest revision among all members. */
   readonly revision: bigint;
   /** Undefined if no member reports it. */
   readonly compactRevision: bigint | undefined;

@@ -1,4 +1,3 @@
-/** The context and the timeouts that all steps share. */
 import type { JobContext } from '../../context.ts';
 import type { MemberClient } from '../../etcd/client/member-client.ts';
 import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';

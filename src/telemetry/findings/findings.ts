@@ -33,7 +33,6 @@ export function codesWhere(matches: (behavior: Behavior) => boolean): FindingCod
   return CODES.filter((code) => matches(FINDINGS[code].behavior));
 }
 
-/** Returns the findings that cannot be checked without one of these. */
 export function codesNeeding(...missing: readonly Need[]): FindingCode[] {
   return codesWhere(({ needs }) => needs.some((need) => missing.includes(need)));
 }

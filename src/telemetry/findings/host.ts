@@ -1,4 +1,3 @@
-/** The findings about the host of a member, and about its log. */
 import type { FindingRow } from './types.ts';
 
 /** The causes that `doctor` finds on the host of a member. It also reports causes with the codes for etcd logs. */

@@ -5,12 +5,10 @@
 
 export type RemedyParts = readonly [action: string, note: string];
 
-/** Builds the remedy of an entry in the findings table. */
 export function actWithNote(...parts: RemedyParts): { readonly act: string; readonly actParts: RemedyParts } {
   return { act: parts.join(' '), actParts: parts };
 }
 
-/** Builds the remedy of an individual finding. */
 export function remedyWithNote(...parts: RemedyParts): { readonly remedy: string; readonly remedyParts: RemedyParts } {
   return { remedy: parts.join(' '), remedyParts: parts };
 }

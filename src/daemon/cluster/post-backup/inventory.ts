@@ -1,4 +1,3 @@
-/** Takes inventories of the stores, and keeps the result. */
 import type { BackupResult } from '../../../backup/backup.ts';
 import type { BackupInventory, InventoryBackup } from '../../../backup/inventory/inventory.ts';
 import type { StoredChange } from '../../../changes/recorder/recording-report.ts';
@@ -36,7 +35,6 @@ export class InventoryTask {
   #isOutdated = false;
   /** Found by a deferred proof, so no manifest records it. */
   #laterDisagreement: StoredBackups['disagreement'];
-  /** What the last prune could not remove. */
   #failedRemovals: readonly string[] = [];
   readonly #storesWithSkippedData = new Set<string>();
 
