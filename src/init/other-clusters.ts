@@ -1,4 +1,5 @@
 /** Decides what a cluster that `init` adds to a file takes from that file. The other clusters stay as they are. */
+import { hasConfiguredKey } from '../catalog/plain-data.ts';
 import { mergeGiven, type Environment, type Flags } from '../config/load/given-values.ts';
 import { loadConfig, type LoadedConfig } from '../config/load/load.ts';
 import type { Entry } from '../config/load/schema.ts';
@@ -117,10 +118,10 @@ export function shareKeys(draft: Draft, existing: ExistingFile, hasEncryptFlag: 
 
   const clusters = backedUpOf(existing);
   const hasKeyFlags = isGiven('encryption.recipients') || isGiven('encryption.identity');
-  const generatesKey = hasEncryptFlag && !draft.inherits('encryption.recipients') && !clusters.every(isEncrypted);
+  const generatesKey = hasEncryptFlag && !draft.inherits('encryption.recipients') && !clusters.every(hasConfiguredKey);
   if (hasKeyFlags || generatesKey) {
     for (const option of ['encryption.recipients', 'encryption.identity']) end(option);
-  } else if (!draft.inherits('encryption.recipients') && clusters.some(isEncrypted)) {
+  } else if (!draft.inherits('encryption.recipients') && clusters.some(hasConfiguredKey)) {
     shareList('encryption.recipients');
     // Recipients are enough to take backups.
     shareSecret('encryption.identity', draft, existing, { isRequired: !isGiven('encryption.recipients') });
@@ -130,10 +131,6 @@ export function shareKeys(draft: Draft, existing: ExistingFile, hasEncryptFlag: 
 
   if (draft.inherits('user') || draft.inherits('password')) end('user');
   end('backup.heartbeatUrl', 'each cluster needs its own URL');
-}
-
-export function isEncrypted({ encryption }: ClusterConfig): boolean {
-  return encryption.recipients.length > 0 || encryption.identityOrigin === 'named';
 }
 
 function backedUpOf({ others }: ExistingFile): ClusterConfig[] {

@@ -1,5 +1,6 @@
 /** Decides what `init` writes. It reads from this host, etcd and the stores, and changes nothing. */
 import { resolve } from 'node:path';
+import { hasConfiguredKey } from '../catalog/plain-data.ts';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { realFiles } from '../config/load/file-access.ts';
 import { mergeGiven } from '../config/load/given-values.ts';
@@ -31,7 +32,7 @@ import { planRecord } from './etcd-record.ts';
 import { exists, moveAsideCommandOf, type NewFile, readState } from './files.ts';
 import { chooseEndpoints, chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
 import { addNetworkAccess, readSavedEnvironment, type ServiceAccess } from './network.ts';
-import { clusterFlagsOf, isEncrypted, readExistingFile, refuseSecondName, shareKeys, shareStores } from './other-clusters.ts';
+import { clusterFlagsOf, readExistingFile, refuseSecondName, shareKeys, shareStores } from './other-clusters.ts';
 import { isExample } from './packaged-files.ts';
 import { planService, type ServicePlan } from './service.ts';
 import { findUnnamedBackups } from './stores.ts';
@@ -191,12 +192,12 @@ async function offerEncryption(draft: Draft, etcd: ChosenEtcd, { flags, ask }: I
   const cluster = draft.loadWithoutFiles().clusters[draft.cluster]!;
   const { recipients } = cluster.encryption;
   const files = draft.option('backup.files');
-  const isWanted = flags['encrypt'] === true || isEncrypted(cluster);
+  const isWanted = flags['encrypt'] === true || hasConfiguredKey(cluster);
   if (!isWanted && (await agrees('Encrypt the backups? A restore then needs the key, which you must keep outside the cluster.')) !== true) {
     if (draft.has(files)) throw usageError('--backup-files needs encryption', 'add --encrypt or --recipients');
     return undefined;
   }
-  const sharesIdentity = draft.existing !== undefined && isEncrypted(cluster) && cluster.encryption.identity !== undefined;
+  const sharesIdentity = draft.existing !== undefined && hasConfiguredKey(cluster) && cluster.encryption.identity !== undefined;
   const isOwn = draft.secrets.has(draft.credential(IDENTITY));
   const identity = sharesIdentity && !isOwn ? 'kept' : await addEncryption(draft, recipients);
   if (etcd.filesPreset === undefined || draft.decides('backup.files') || flags['controlPlaneFiles'] === false) return identity;

@@ -102,10 +102,6 @@ export function putManifestBack(movedTo: string, manifest: string): Command {
   );
 }
 
-export function stopApiServers(): Command[] {
-  return killPods(CONTROL_PLANE);
-}
-
 /** Starts the API server first, because the other two need it for leader election. Without the wait, they retry. */
 export function startApiServers(pods: readonly string[] = CONTROL_PLANE): Command[] {
   const others = unparkPods(...pods.filter((pod) => pod !== 'kube-apiserver'));

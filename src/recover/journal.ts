@@ -13,7 +13,7 @@ import type { RestoreRecord } from '../format/types.ts';
 import { JOURNAL_DIRECTORY, journalPathOf, readJournalFile, RETIRED_JOURNAL } from '../platform/attempts/journals.ts';
 import type { FileEdit } from '../platform/service/settings-text.ts';
 import type { LossAccount, Omission } from '../restore/loss/account/types.ts';
-import type { FixedSource } from '../restore/loss/stored.ts';
+import type { KeptSource } from '../restore/loss/stored.ts';
 import { isErrno } from '../util/errno.ts';
 import { othersOf } from './decide/members.ts';
 import { WAITING_STEP } from './decide/progress.ts';
@@ -170,8 +170,7 @@ async function writeDurably(path: string, text: string, mode: number): Promise<v
 
 // What the operator has confirmed for a rebuild. It goes into the journal, so IDs are in hex and large numbers are strings.
 
-export interface Rebuild extends ConfirmedRebuild {
-  readonly source: FixedSource;
+export interface Rebuild extends ConfirmedRebuild, KeptSource {
   /** The revision that the source reaches; an estimate for a raft log. Older journals lack it. */
   readonly revision?: string;
   /** The operator was told that the end of the raft log cannot be applied. */
@@ -179,9 +178,6 @@ export interface Rebuild extends ConfirmedRebuild {
   /** The old cluster has data of the v2 API, which no source contains. */
   readonly losesV2?: boolean;
   readonly token: string;
-  /** The prefixes of `--only` and `--without`. */
-  readonly only: readonly string[];
-  readonly without: readonly string[];
   /** Only in older journals: the leader keys that the operator was told to delete. */
   readonly keysToDelete?: readonly string[];
   readonly defragmented: boolean;

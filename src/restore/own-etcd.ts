@@ -13,6 +13,7 @@ import { clusterIdsOf } from '../catalog/generations/cluster-ids.ts';
 import { compareFingerprints, saltOf, takeFingerprints } from '../catalog/history/fingerprints.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { JobContext } from '../context.ts';
+import { databaseOf } from '../data-dir/paths.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { parseFingerprint } from '../format/history-comparison.ts';
 import { type Head, readHead } from '../mvcc/head.ts';
@@ -173,7 +174,7 @@ async function readHistories(
   { signal, now }: Pick<JobContext, 'signal' | 'now'>,
 ): Promise<KnownHistory[]> {
   if ('file' in source) return readFileHistory(resolve(directory, source.file), signal);
-  if ('member' in source) return readFileHistory(databaseIn(source.member.path), signal);
+  if ('member' in source) return readFileHistory(databaseOf({ dataDir: source.member.path }), signal);
   if (catalog === undefined) return [];
   // The restore itself reports a wrong selector, and finds a revision in the change log.
   const chosen =
@@ -205,7 +206,7 @@ async function continuesHistory(
   root: string,
 ): Promise<boolean> {
   if (readAt === undefined) return false;
-  const continues = await readDatabase(databaseIn(readAt.dataDir), signal, async (bucket, head, limited) => {
+  const continues = await readDatabase(databaseOf(readAt), signal, async (bucket, head, limited) => {
     const restores = dataDir === undefined ? [] : await readRecords(join(root, dataDir)).catch(() => []);
     const restoredIds = restores.map(({ source }) => source.backup);
     const relevant = histories.filter(({ olderBackupId }) => olderBackupId === undefined || restoredIds.includes(olderBackupId));
@@ -225,10 +226,6 @@ async function continuesHistory(
  */
 function decisiveRecordsOf({ records, revision }: KnownHistory): string[] {
   return records.filter((text, index) => index === 0 || parseFingerprint(text)?.main === revision);
-}
-
-function databaseIn(dataDir: string): string {
-  return join(dataDir, 'member/snap/db');
 }
 
 /** @returns undefined if the file is missing, compressed or damaged, or if etcd has overwritten a page during the read */

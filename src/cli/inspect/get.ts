@@ -13,6 +13,7 @@ import { onlyKey } from '../../inspect/range.ts';
 import { chooseRevision, liveAt } from '../../inspect/revisions.ts';
 import type { KeyEntry } from '../../inspect/types.ts';
 import { REGISTRY } from '../../kubernetes/resources.ts';
+import type { KeyValue } from '../../mvcc/key-value.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { command } from '../../util/quote.ts';
@@ -278,13 +279,7 @@ async function loadHints(invocation: GetInvocation, { opened, sources, keyring, 
 
 // Prints one key or object for `get`.
 
-interface FoundKey {
-  readonly key: Buffer;
-  readonly value: Buffer;
-  readonly createRevision: bigint;
-  readonly modRevision: bigint;
-  readonly version: bigint;
-  readonly lease: bigint;
+interface FoundKey extends Omit<KeyValue, 'unknown'> {
   readonly at: bigint;
   readonly source: Record<string, unknown>;
   /** Describes the source and the revisions at which the key can be read. */

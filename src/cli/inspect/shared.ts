@@ -1,9 +1,9 @@
 /** What the commands that inspect a snapshot share: they open it with its keys, format keys, report a missing one, and summarize. */
 import { isUtf8 } from 'node:buffer';
 import { loadIdentities } from '../../archive/age/age.ts';
-import type { Catalog } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { usageError, WardenError } from '../../errors.ts';
+import type { PastSources } from '../../inspect/before-deletion/past.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import type { ShownValue } from '../../inspect/display/value.ts';
 import { openKeyDirectory } from '../../inspect/key-directory.ts';
@@ -11,7 +11,6 @@ import { isFileReference, openSnapshot } from '../../inspect/open.ts';
 import { changeAt, liveAt, readRevisionRange, type RevisionRange } from '../../inspect/revisions.ts';
 import { findSimilarKeys } from '../../inspect/similar-keys.ts';
 import type { KeyDirectory, KeyEntry, OpenedSnapshot } from '../../inspect/types.ts';
-import type { Store } from '../../store/types.ts';
 import { command } from '../../util/quote.ts';
 import { nullable } from '../../util/values.ts';
 import { firstGiven, numberOption, type CommandResult } from '../command.ts';
@@ -23,13 +22,9 @@ import type { ChangesInvocation, KeyInvocation } from './flags.ts';
 export const LIVE = 'live';
 
 /** The sources are loaded once for all snapshots of a command. */
-export interface Sources {
+export interface Sources extends PastSources {
   /** Undefined if the command reads only files. */
   readonly cluster: string | undefined;
-  readonly catalog: Catalog | undefined;
-  readonly stores: readonly Store[];
-  readonly changeStores: readonly Store[];
-  readonly identities: readonly string[] | undefined;
 }
 
 export interface InspectedSnapshot {

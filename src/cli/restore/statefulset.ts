@@ -46,11 +46,7 @@ interface PodRestore {
   plannerFor(settings: ClusterConfig | undefined, prepared: PreparedRestore, inputs: RestoreInputs): Promise<PlanInput['planPods']>;
 }
 
-interface ManifestContents {
-  readonly set: EtcdStatefulSet;
-  readonly warden: WardenContainer | undefined;
-  readonly image: string;
-}
+type ManifestContents = Pick<JobInput, 'set' | 'warden' | 'image'>;
 
 const MANIFEST_HINT = 'add `--manifest -` to the same command, and pipe `kubectl get statefulset NAME -n NAMESPACE -o yaml` into it';
 

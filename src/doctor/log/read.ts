@@ -7,21 +7,17 @@ import { count } from '../../util/words.ts';
 import { reportOf } from '../report.ts';
 import type { Finding, Verdict } from '../types.ts';
 import { openLog, textFormat } from './decode.ts';
-import { Elections, type ElectionSummary, Names } from './elections.ts';
-import { findingsOf } from './evaluate.ts';
-import { isStalledRequest, isSubsecondRequest, type LogHistory } from './history.ts';
+import { Elections, Names } from './elections.ts';
+import { findingsOf, type ParsedLog } from './evaluate.ts';
+import { isStalledRequest, isSubsecondRequest } from './history.ts';
 import { Members } from './members.ts';
 import { LineScanner } from './scan.ts';
 
-export interface LogReport {
+export interface LogReport extends ParsedLog {
   readonly verdict: Verdict;
   readonly findings: readonly Finding[];
   /** What cannot be determined from the log, and why. */
   readonly gaps: readonly string[];
-  /** The members whose logs the file contains. */
-  readonly members: readonly LogHistory[];
-  readonly names: Names;
-  readonly elections: ElectionSummary;
   readonly lines: number;
   /** Lines in no format of etcd, such as those of other services. */
   readonly unrecognizedLines: number;
@@ -30,7 +26,6 @@ export interface LogReport {
   /** The requests that took over a second, on none of `members` as far as the log shows. */
   readonly unassignedSlowRequests: number;
   readonly startMs: number | undefined;
-  readonly endMs: number | undefined;
 }
 
 export interface LogContext {

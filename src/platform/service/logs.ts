@@ -22,11 +22,6 @@ export interface MemberLog {
   readonly isUnread: boolean;
 }
 
-interface Tail {
-  readonly writtenMs: number;
-  readonly lines: readonly string[];
-}
-
 /** Returns the files in `log-outputs`, and those to which a unit sends the output of etcd. Pure. */
 export function logFilesOf({ next, files = [] }: Pick<Definition, 'next' | 'files'>): string[] {
   const unitText = files.flatMap((file) => (file.kind === 'unit' || file.kind === 'drop-in' ? file.text : [])).join('\n');
@@ -64,8 +59,8 @@ export async function withLogFiles(
 }
 
 /** @returns undefined for a file that is missing, unreadable, or on a disk that hangs */
-async function readTail(path: string, signal: AbortSignal): Promise<Tail | undefined> {
-  async function read(): Promise<Tail | undefined> {
+async function readTail(path: string, signal: AbortSignal): Promise<LogTail | undefined> {
+  async function read(): Promise<LogTail | undefined> {
     const stats = await stat(path);
     // Opening a FIFO would wait for a writer.
     if (!stats.isFile()) return undefined;
@@ -81,7 +76,7 @@ async function readTail(path: string, signal: AbortSignal): Promise<Tail | undef
 
 const LOG_BYTES = 256 * 1024;
 
-export interface PodLog {
+export interface LogTail {
   /** When it was last written, in epoch milliseconds. */
   readonly writtenMs: number;
   readonly lines: readonly string[];
@@ -92,7 +87,7 @@ export interface PodLog {
  * start. A changed manifest creates a new pod that counts from 0 again, so only modification times identify it.
  * @param manifest the text of the pod's manifest
  */
-export async function readPodLog(manifest: string, root = '/'): Promise<PodLog | undefined> {
+export async function readPodLog(manifest: string, root = '/'): Promise<LogTail | undefined> {
   const own = await prefixOf(manifest);
   const prefixes = await Promise.all((await readManifestFiles(root)).map(({ text = '' }) => prefixOf(text)));
   // The prefix of `etcd` also matches the pod `etcd-events`.

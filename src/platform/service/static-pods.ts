@@ -21,7 +21,7 @@ import { versionOfImage } from '../start/version.ts';
 import { type CONTROL_PLANE, heldPathOf, IDENTIFYING_FLAGS, manifestPathOf, MANIFESTS, POD_LOG } from '../static-pods.ts';
 import { isErrno } from '../../util/errno.ts';
 import { differingFlagsOf } from './edits.ts';
-import { type PodLog, readPodLog, withLogFiles } from './logs.ts';
+import { type LogTail, readPodLog, withLogFiles } from './logs.ts';
 import { runHostCommand } from '../start/tools.ts';
 import { cannotSetError, isApplied, withPodFlag } from './settings-text.ts';
 import type { EtcdService } from './types.ts';
@@ -204,7 +204,7 @@ export function staticPodService(unit: string, dataDir?: string): EtcdService {
     const launch = await readLaunch().catch(() => undefined);
     return (await withLogFiles((await readLogSince(sinceMs))?.lines ?? [], launch?.logFiles ?? [], signal, sinceMs)).lines;
   }
-  async function readLogSince(sinceMs: number): Promise<PodLog | undefined> {
+  async function readLogSince(sinceMs: number): Promise<LogTail | undefined> {
     const found = await readManifest(unit).catch(() => undefined);
     const log = found && (await readPodLog(found.text));
     return log !== undefined && log.writtenMs >= sinceMs ? log : undefined;

@@ -1,6 +1,6 @@
 /** Builds the steps of a restore on the systemd, kubeadm and plain platforms. */
 import { dirname } from 'node:path/posix';
-import { CONTROL_PLANE, killPods, manifestPathOf, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
+import { CONTROL_PLANE, killPods, manifestPathOf, PODS_GONE, startApiServers } from '../../platform/static-pods.ts';
 import { describeCopies, moveCopiesStep } from '../../platform/instances/pods.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
@@ -114,7 +114,7 @@ function stopClients(input: PlanInput): PlanStep {
     ...common,
     title: certain ? 'stop the API servers' : 'stop the clients (for Kubernetes, the API servers)',
     where: API_SERVERS,
-    commands: stopApiServers(),
+    commands: killPods(CONTROL_PLANE),
     answer: PODS_GONE,
     notes:
       platform === 'kubeadm'

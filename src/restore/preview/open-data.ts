@@ -14,18 +14,15 @@ import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import { readHead } from '../../mvcc/head.ts';
 import type { RecoveryPointInputs } from '../changes/database.ts';
 import type { RecoveryPoint } from '../changes/recovery-point.ts';
-import { openRecoveryPoint } from '../changes/open.ts';
+import { openRecoveryPoint, type OpenedRecoveryPoint } from '../changes/open.ts';
 import { prefixBefore } from '../build/database/omitted-keys.ts';
 import { readAhead } from '../build/database/build.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
 
-export interface OpenedData {
-  readonly snapshot: OpenedSnapshot;
-  readonly directory: KeyDirectory;
+export interface OpenedData extends OpenedRecoveryPoint {
   /** If true, a lookup reads only a few blocks instead of the entire file. */
   readonly indexed: boolean;
   readonly revision: bigint;
-  close(): Promise<void>;
 }
 
 type Snapshot = Backup | { readonly path: string };
