@@ -172,7 +172,7 @@ export async function resolveCluster(invocation: Invocation, stores: readonly St
   const { loaded, context } = invocation;
   const { resolveClusterToRead } = await import('../catalog/load.ts');
   return resolveClusterToRead(loaded.config, loaded.selected.cluster, stores, context.signal).catch(async (error: unknown) => {
-    const [{ withHiddenHint }, { withForeignHint }] = await Promise.all([import('./hidden-backups.ts'), import('./hidden-backups.ts')]);
+    const { withHiddenHint, withForeignHint } = await import('./hidden-backups.ts');
     throw await withHiddenHint(await withForeignHint(error, invocation, stores), invocation, stores);
   });
 }

@@ -147,10 +147,8 @@ async function haveSameHistory(before: Side, after: Side, signal: AbortSignal): 
     );
   }
   if (backup.clusterId === undefined || backup.clusterId !== live.clusterId || live.revision < backup.revision) return false;
-  const [{ KeysClient }, { checkSameEtcd }] = await Promise.all([
-    import('../../etcd/kv/keys-client.ts'),
-    import('../../inspect/same-etcd.ts'),
-  ]);
+  const { KeysClient } = await import('../../etcd/kv/keys-client.ts');
+  const { checkSameEtcd } = await import('../../inspect/same-etcd.ts');
   const client = new KeysClient(accessOf(live.from));
   try {
     const identity = Buffer.from(ownKey(live.from.keyPrefix, 'identity'));
@@ -299,10 +297,7 @@ async function readChangedFields(
   { options, context }: DiffInvocation,
   { key, before, after }: Extract<Difference, { readonly kind: 'changed' }>,
 ): Promise<{ readonly fields: readonly ChangedField[]; readonly masked: boolean } | undefined> {
-  const [{ readObject }, { changedFields }] = await Promise.all([
-    import('../../inspect/objects/reader.ts'),
-    import('../../inspect/objects/reader.ts'),
-  ]);
+  const { readObject, changedFields } = await import('../../inspect/objects/reader.ts');
   const old = readObject(await before.value(context.signal));
   const next = readObject(await after.value(context.signal));
   if (old === undefined || next === undefined) return undefined;

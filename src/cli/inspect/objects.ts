@@ -135,11 +135,8 @@ export async function resolveRanges(
 ): Promise<{ readonly ranges: readonly KeyRange[]; readonly kubernetes: boolean }> {
   const prefix = { ranges: [prefixRange(key)], kubernetes: false };
   if (selection === undefined || (!certain && selection.kinds.length === 0)) return prefix;
-  const [{ findObject, unknownKind }, { findResourceRanges, hasKeys }, { requireKubernetes }] = await Promise.all([
-    import('../../inspect/objects/find.ts'),
-    import('../../inspect/objects/find.ts'),
-    import('../../inspect/objects/registry.ts'),
-  ]);
+  const { findObject, unknownKind, findResourceRanges, hasKeys } = await import('../../inspect/objects/find.ts');
+  const { requireKubernetes } = await import('../../inspect/objects/registry.ts');
   if (!certain) for (const { keys } of sides) if (await hasKeys(keys, prefixRange(key), signal)) return prefix;
   const found = new Map<string, KeyRange>();
   const errors: Error[] = [];

@@ -50,12 +50,10 @@ export async function withRecoveryPoint<Result>(
     named = { reference: found.id };
   }
 
-  const [{ chooseRecoveryPoint }, { requireAcceptedPoint }, { recordingOf }, { openRecoveryPoint }] = await Promise.all([
-    import('../../restore/changes/recovery-point-choice.ts'),
-    import('../../restore/changes/accepted-point.ts'),
-    import('../../restore/changes/gap.ts'),
-    import('../../restore/changes/open.ts'),
-  ]);
+  const { chooseRecoveryPoint } = await import('../../restore/changes/recovery-point-choice.ts');
+  const { requireAcceptedPoint } = await import('../../restore/changes/accepted-point.ts');
+  const { recordingOf } = await import('../../restore/changes/gap.ts');
+  const { openRecoveryPoint } = await import('../../restore/changes/open.ts');
   const { store } = invocation.options;
   const readOptions = { stores: changeStores.filter(({ name }) => store === undefined || name === store), identities, signal, note };
   const choosing = { ...readOptions, now: context.now(), command: keysCommand, rerun, recording: recordingOf(catalog.cluster, context) };

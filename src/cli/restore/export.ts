@@ -73,10 +73,8 @@ export function exportDataDir(invocation: RestoreInvocation, flags: Flags, refer
 async function exportMemberData(invocation: RestoreInvocation, policy: LossPolicy, reference: string, save: Save): Promise<CommandResult> {
   const { context, output, loaded } = invocation;
   const walDir = invocation.options.fromWalDir;
-  const [{ openMember }, { exportSource }] = await Promise.all([
-    import('../../restore/prepare/open-member.ts'),
-    import('../../restore/export/export.ts'),
-  ]);
+  const { openMember } = await import('../../restore/prepare/open-member.ts');
+  const { exportSource } = await import('../../restore/export/export.ts');
   const location = {
     path: resolve(reference),
     walDir: walDir === undefined ? undefined : resolve(walDir),

@@ -239,11 +239,9 @@ function narrowed(group: readonly Match[], behind: ReadonlySet<EtcdInstance>): M
 /** Reads the instance's own entry in the member list of its database. */
 async function readOwnMember({ identity, effective: { readAt } }: EtcdInstance): Promise<WantedMember | undefined> {
   if (readAt === undefined) return undefined;
-  const [{ withFile }, { openBolt }, { readStoredMembers }] = await Promise.all([
-    import('../../archive/file-access.ts'),
-    import('../../boltdb/bolt.ts'),
-    import('../../mvcc/members.ts'),
-  ]);
+  const { withFile } = await import('../../archive/file-access.ts');
+  const { openBolt } = await import('../../boltdb/bolt.ts');
+  const { readStoredMembers } = await import('../../mvcc/members.ts');
   const read = (): Promise<WantedMember | undefined> =>
     withFile(join(readAt.dataDir, 'member/snap/db'), async (file) =>
       (await readStoredMembers(await openBolt(file))).members.find(({ id }) => hex(id) === identity?.memberId),

@@ -29,8 +29,7 @@ export const definition = defineCommand({
       throw usageError('--voters and --cluster-id cannot be combined', 'choose the cluster first');
     if (voters !== undefined && invocation.options.dryRun === true)
       throw usageError('--voters and --dry-run cannot be combined', '--voters gives up no write');
-    const { acceptGeneration } = await import('../../accept-generation.ts');
-    const { acceptVoters, chooseCluster } = await import('../../accept-generation.ts');
+    const { acceptGeneration, acceptVoters, chooseCluster } = await import('../../accept-generation.ts');
     const running = (): ClusterConfig => clusterOf(loaded.config, chosenCluster(loaded));
     if (voters !== undefined) return acceptVoters(invocation, running(), voters);
     const names = Object.keys(loaded.config.clusters).filter((name) => name === (loaded.selected.cluster ?? name));

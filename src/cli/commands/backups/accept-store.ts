@@ -17,10 +17,8 @@ export const definition = defineCommand({
     if (store !== undefined && store.type !== 'local')
       throw usageError(`${name} is an object store`, 'only local stores need this command');
     const path = resolve(store?.path ?? name);
-    const [{ isManifest, openStoreState }, { acceptStore }] = await Promise.all([
-      import('../../../store/local/store-state.ts'),
-      import('../../../store/local/presence.ts'),
-    ]);
+    const { isManifest, openStoreState } = await import('../../../store/local/store-state.ts');
+    const { acceptStore } = await import('../../../store/local/presence.ts');
     const before = await acceptStore(path, openStoreState(config.stateDir, path), context.signal);
     if (before === undefined)
       throw new WardenError('nothing-found', `the state directory ${config.stateDir} has no record of ${path}`, {

@@ -34,12 +34,10 @@ export const definition = defineCommand({
       );
     const names = requiredStores(selected.from.length > 0 ? selected.from : Object.keys(config.stores));
     return withStores(config, names, context.logger, async (stores) => {
-      const [{ loadCatalog, unlistedText }, { listClusters }, { writeGenerationFact }, { dismissalOf }] = await Promise.all([
-        import('../../../catalog/load.ts'),
-        import('../../../catalog/clusters.ts'),
-        import('../../../catalog/facts.ts'),
-        import('../../../catalog/dismissal.ts'),
-      ]);
+      const { loadCatalog, unlistedText } = await import('../../../catalog/load.ts');
+      const { listClusters } = await import('../../../catalog/clusters.ts');
+      const { writeGenerationFact } = await import('../../../catalog/facts.ts');
+      const { dismissalOf } = await import('../../../catalog/dismissal.ts');
       const catalog = await loadCatalog(stores, cluster, context);
       for (const each of catalog.unreachable) printNote(invocation.output, unlistedText(each));
       const newest = catalog.backups.at(-1);

@@ -73,10 +73,8 @@ export const definition = defineCommand({
         'refusing to write a binary snapshot to a terminal',
         `${command('etcd-warden', 'export', reference, '-')} > snapshot.db`,
       );
-    const [{ isFileReference }, { exportBackup, exportFile }] = await Promise.all([
-      import('../../../inspect/open.ts'),
-      import('../../../restore/export/export.ts'),
-    ]);
+    const { isFileReference } = await import('../../../inspect/open.ts');
+    const { exportBackup, exportFile } = await import('../../../restore/export/export.ts');
     const selection = { at: invocation.options.at, revision: revisionOption(invocation, 'revision') };
     const isDisk = isFileReference(reference) && (await (await import('../../restore/export.ts')).isDataDir(reference));
     if (invocation.options.salvage === true && !isDisk)
@@ -146,8 +144,7 @@ async function save(
     await work((await import('../../../restore/export/export.ts')).DISCARDING_SINK);
     return {};
   }
-  const { createExportFile, streamTo } = await import('../../../restore/export/file.ts');
-  const { findEvictionWarning, withCopyOutHint } = await import('../../../restore/export/file.ts');
+  const { createExportFile, streamTo, findEvictionWarning, withCopyOutHint } = await import('../../../restore/export/file.ts');
   const force = options.force === true;
   const stdout = { write: (block: Buffer) => output.write(block), close: () => Promise.resolve() };
   const createFile = (): Promise<ExportFile> =>
@@ -195,10 +192,8 @@ async function saveFiles(invocation: ExportInvocation, reference: string, direct
   const { json, output, context, options } = invocation;
   if (invocation.arguments.length > 1 || options.at !== undefined || options.revision !== undefined)
     throw usageError('--files takes only a backup ID', 'export the snapshot with a separate command');
-  const [{ isFileReference }, { openFiles, unpackArchive }] = await Promise.all([
-    import('../../../inspect/open.ts'),
-    import('../../../backup/files/export.ts'),
-  ]);
+  const { isFileReference } = await import('../../../inspect/open.ts');
+  const { openFiles, unpackArchive } = await import('../../../backup/files/export.ts');
   if (isFileReference(reference)) throw usageError('--files needs a backup ID: a snapshot file contains no other files');
   if (directory === STDOUT && (json || output.terminal))
     throw usageError(

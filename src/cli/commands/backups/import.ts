@@ -34,11 +34,8 @@ export const definition = defineCommand({
   createsStores: () => true,
   async run(invocation) {
     const { arguments: files, loaded, context } = invocation;
-    const [{ parseTimeOption }, { ImportBatch }, { importSnapshot }] = await Promise.all([
-      import('../../../backup/transfer/import-batch.ts'),
-      import('../../../backup/transfer/import-batch.ts'),
-      import('../../../backup/transfer/import.ts'),
-    ]);
+    const { parseTimeOption, ImportBatch } = await import('../../../backup/transfer/import-batch.ts');
+    const { importSnapshot } = await import('../../../backup/transfer/import.ts');
     const text = invocation.options.time;
     const time = text === undefined ? undefined : parseTimeOption(text, context.now());
     if (time !== undefined && files.length > 1) throw usageError('--time works only with a single file', 'import the files one by one');

@@ -69,12 +69,10 @@ export const definition = defineCommand({
     return withCatalog(
       invocation,
       async ({ stores, cluster, settings, catalog: listed }) => {
-        const [{ previewVerdicts }, { rulesByStore }, { readChangesAndBases }, { windowJson }] = await Promise.all([
-          import('../../../backup/cleanup/verdicts.ts'),
-          import('../../../retention/apply.ts'),
-          import('../../../changes/cluster-changes.ts'),
-          import('../../../changes/recovery-window.ts'),
-        ]);
+        const { previewVerdicts } = await import('../../../backup/cleanup/verdicts.ts');
+        const { rulesByStore } = await import('../../../retention/apply.ts');
+        const { readChangesAndBases } = await import('../../../changes/cluster-changes.ts');
+        const { windowJson } = await import('../../../changes/recovery-window.ts');
         const { catalog, changes } = await readChangesAndBases(stores, listed, invocation.context);
         const now = invocation.context.now();
         const window = changes && promisedWindow(catalog, changes, now.getTime());

@@ -26,10 +26,8 @@ export const definition = defineCommand({
     withBackups(invocation, async ({ stores, cluster, settings }) => {
       const { options, context, json, output, arguments: args } = invocation;
       const [id] = args;
-      const [{ factContext, loadTrustedSigner, trustOf }, { findUnsigned, signBackup, signGenerations }] = await Promise.all([
-        import('../../../catalog/signing.ts'),
-        import('../../../catalog/sign-existing.ts'),
-      ]);
+      const { factContext, loadTrustedSigner, trustOf } = await import('../../../catalog/signing.ts');
+      const { findUnsigned, signBackup, signGenerations } = await import('../../../catalog/sign-existing.ts');
       const signer = loadTrustedSigner(settings);
       const unsigned = await findUnsigned(stores, cluster, signer, trustOf(settings), context.signal);
       const chosen = unsigned.backups.filter(({ backup }) => id === undefined || backup.id.startsWith(id));

@@ -66,11 +66,9 @@ async function verifyBackups(
   level: Level | undefined,
 ): Promise<CommandResult> {
   const { options, context } = invocation;
-  const [{ loadCatalog }, { verifyCopy }, { verifyChangeLog }] = await Promise.all([
-    import('../../../catalog/load.ts'),
-    import('../../../verify/verify.ts'),
-    import('../../../verify/verify-change-log.ts'),
-  ]);
+  const { loadCatalog } = await import('../../../catalog/load.ts');
+  const { verifyCopy } = await import('../../../verify/verify.ts');
+  const { verifyChangeLog } = await import('../../../verify/verify-change-log.ts');
   return withBackups(invocation, async ({ stores: all, cluster, settings }) => {
     const stores = storesNamed(invocation, all);
     // Manifests are verified too, so they must not come from the cache. Any backup may match a time.

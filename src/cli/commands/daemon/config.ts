@@ -56,8 +56,7 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
   const { requireMatchingIdentities } = await import('../../../backup/identity-check.ts');
   refuseAmbiguousPeriods(loaded.entries);
   await requireMatchingIdentities(loaded.config);
-  const { nextRuns, nextRunsText } = await import('../../output/schedule.ts');
-  const { nextWindow, nextWindowText } = await import('../../output/schedule.ts');
+  const { nextRuns, nextRunsText, nextWindow, nextWindowText } = await import('../../output/schedule.ts');
   const { sparseRetentionNotesOf } = await import('../../../backup/sparse-retention.ts');
   const { emergencyKeepNotesOf } = await import('../../../config/emergency-keep.ts');
   const notes = [...sparseRetentionNotesOf(loaded.config, context.now()), ...emergencyKeepNotesOf(loaded)];
@@ -77,11 +76,9 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
   const isNarrowed = loaded.selected.from.length > 0 && file !== undefined;
   let tried: readonly StoreTestResult[] | undefined;
   if (options.connect === true) {
-    const [{ withStores }, { testStores }, { testStoresForBackups }] = await Promise.all([
-      import('../../../store/stores.ts'),
-      import('../../../store/connection-test.ts'),
-      import('../../../backup/request-limit.ts'),
-    ]);
+    const { withStores } = await import('../../../store/stores.ts');
+    const { testStores } = await import('../../../store/connection-test.ts');
+    const { testStoresForBackups } = await import('../../../backup/request-limit.ts');
     tried = await withStores(loaded.config, isNarrowed ? loaded.selected.from : stores, context.logger, (open) =>
       // Watching backups needs only read access.
       clusters.length === 0 ? testStores(open, context, ['list']) : testStoresForBackups(open, context),

@@ -71,12 +71,10 @@ export const definition = defineCommand({
     if (options.once === true) return runOnce(invocation);
     if (options.metricsFile !== undefined || options.terminationMessage !== undefined)
       throw usageError('--metrics-file and --termination-message need --once', 'the daemon serves its metrics at /metrics');
-    const [{ runDaemon }, { version }, { sparseRetentionNotesOf }, { loadProtectedConfig }] = await Promise.all([
-      import('../../../daemon/daemon.ts'),
-      import('../../../version.ts'),
-      import('../../../backup/sparse-retention.ts'),
-      import('../../../installed/inherit-protection.ts'),
-    ]);
+    const { runDaemon } = await import('../../../daemon/daemon.ts');
+    const { version } = await import('../../../version.ts');
+    const { sparseRetentionNotesOf } = await import('../../../backup/sparse-retention.ts');
+    const { loadProtectedConfig } = await import('../../../installed/inherit-protection.ts');
     const { logger, signal } = context;
     // Otherwise Node prints its warnings as plain text between the JSON lines of the log.
     process.removeAllListeners('warning').on('warning', (warning) => {
