@@ -98,20 +98,15 @@ function restartText({ files }: InitPlan, services: Services | undefined, tense:
 function additionText({ config, draft, identity, inherited }: InitPlan): Text {
   const { encryption, signing, backup, user, password } = config.clusters[draft.cluster]!;
   const keys = [...encryption.recipients, ...(encryption.identity === undefined ? [] : [`identity from ${encryption.identity.origin}`])];
-  return [
-    `${clusterText(draft.cluster)} gets:`,
-    indented(
-      fields([
-        ['stores', backup.stores.join(', ')],
-        ['encryption', identity === undefined ? 'none' : keys.join(', ')],
-        ['signing key', signing.key?.origin ?? 'none'],
-        ['password', password === undefined ? 'none' : `of ${user}, from ${password.origin}`],
-        ['heartbeat', backup.heartbeatUrl?.origin ?? 'none'],
-        ['clusterDefaults', inherited.join(', ') || 'none'],
-      ]),
-      2,
-    ),
-  ];
+  const rows = fields([
+    ['stores', backup.stores.join(', ')],
+    ['encryption', identity === undefined ? 'none' : keys.join(', ')],
+    ['signing key', signing.key?.origin ?? 'none'],
+    ['password', password === undefined ? 'none' : `of ${user}, from ${password.origin}`],
+    ['heartbeat', backup.heartbeatUrl?.origin ?? 'none'],
+    ['clusterDefaults', inherited.join(', ') || 'none'],
+  ]);
+  return [`${clusterText(draft.cluster)} gets:`, indented(rows, 2)];
 }
 
 /** Without encryption, the plan has already warned that the files of the control plane are missing, and has named the flag. */

@@ -23,11 +23,7 @@ export function failsStrictly({ verdict, findings, gaps }: CheckReport): boolean
 /** The verdict is that of the worst finding. Without findings, a gap makes it `unknown`. */
 export function reportOf(
   check: CheckName,
-  {
-    measured,
-    findings,
-    gaps = [],
-  }: { readonly measured: string; readonly findings: readonly Finding[]; readonly gaps?: readonly string[] },
+  { measured, findings, gaps = [] }: Pick<CheckReport, 'measured' | 'findings'> & Partial<Pick<CheckReport, 'gaps'>>,
 ): CheckReport {
   const verdicts = findings.map(verdictOf);
   const sorted = findings.toSorted((a, b) => RANK.indexOf(verdictOf(b)) - RANK.indexOf(verdictOf(a)));

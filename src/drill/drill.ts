@@ -318,21 +318,17 @@ async function recordResult(
   const drill = level === undefined ? {} : { drill: { level, ...stats } };
   try {
     const source = await identifySource(store, stores, cluster, context.signal);
-    return await writeCheck(
-      stores,
-      cluster,
-      {
-        kind: 'drill',
-        id,
-        store,
-        ...(source && { source }),
-        outcome,
-        ...drill,
-        ...(reason === undefined ? {} : { reason }),
-        ...(code === undefined ? {} : { code }),
-      },
-      factContext(context, cluster),
-    );
+    const check = {
+      kind: 'drill',
+      id,
+      store,
+      ...(source && { source }),
+      outcome,
+      ...drill,
+      ...(reason === undefined ? {} : { reason }),
+      ...(code === undefined ? {} : { code }),
+    } as const;
+    return await writeCheck(stores, cluster, check, factContext(context, cluster));
   } catch (error) {
     context.signal.throwIfAborted();
     context.logger.warn({ id, store, error: asError(error) }, 'cannot record the drill result');

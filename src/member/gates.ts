@@ -102,15 +102,9 @@ function localGates({ members }: ClusterView, peerUrls: readonly string[]): Memb
     const label = labelOf(member);
     const urls = member.peerUrls.join(', ');
     const wanted = member.peerUrls[0]?.replace(/^(\w+:\/\/).*(:\d+)$/, '$1HOST$2');
-    return gate(
-      'peer-url-local',
-      'refused',
-      `${memberText(label)} has the peer URL ${urls}, which a new member on another host cannot reach`,
-      {
-        member: label,
-        hint: `\`${command('etcdctl', 'member', 'update', hex(member.id), `--peer-urls=${wanted}`)}\`, where HOST is the address of ${memberText(label)}; its etcd must also listen on that address (--listen-peer-urls)`,
-      },
-    );
+    const message = `${memberText(label)} has the peer URL ${urls}, which a new member on another host cannot reach`;
+    const hint = `\`${command('etcdctl', 'member', 'update', hex(member.id), `--peer-urls=${wanted}`)}\`, where HOST is the address of ${memberText(label)}; its etcd must also listen on that address (--listen-peer-urls)`;
+    return gate('peer-url-local', 'refused', message, { member: label, hint });
   });
 }
 
@@ -230,14 +224,8 @@ export function reachGates(view: ClusterView, subject: Member | undefined): Memb
     ...unknown.map((member) => `${labelOf(member)} ${unknownText(member)}`),
   ];
   if (reasons.length === 0) return [];
-  return [
-    gate(
-      'member-down',
-      'refused',
-      reasons.join('; '),
-      first === undefined ? { hint: REACH_HINT } : { member: labelOf(first), hint: reachHint(first) },
-    ),
-  ];
+  const details = first === undefined ? { hint: REACH_HINT } : { member: labelOf(first), hint: reachHint(first) };
+  return [gate('member-down', 'refused', reasons.join('; '), details)];
 }
 
 export function quorumRecoveryHint({ cluster }: Pick<ClusterView, 'cluster'>): string {
@@ -362,12 +350,8 @@ function corruptGate(view: ClusterView, change: Change): MemberGate {
   const removesCorruptMember =
     change.kind === 'remove' && corrupt.every(({ memberId }) => memberId === change.member.id || memberId === 0n);
   if (removesCorruptMember) return gate('corrupt-alarm', 'warned', `the CORRUPT alarm is active for ${names}`);
-  return gate(
-    'corrupt-alarm',
-    'refused',
-    `the CORRUPT alarm is active for ${names}, so it is unclear which members have the correct data`,
-    {
-      hint: 'find the correct data with `etcd-warden verify` and `etcd-warden status`, then replace the corrupt member with `etcd-warden member replace`',
-    },
-  );
+  const message = `the CORRUPT alarm is active for ${names}, so it is unclear which members have the correct data`;
+  return gate('corrupt-alarm', 'refused', message, {
+    hint: 'find the correct data with `etcd-warden verify` and `etcd-warden status`, then replace the corrupt member with `etcd-warden member replace`',
+  });
 }

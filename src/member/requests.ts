@@ -143,14 +143,9 @@ async function pollForOutcome<Result>(
     }
     if (signal.aborted) throw abortError();
     if (!isOverdue()) return AGAIN;
-    throw new WardenError(
-      'outcome-unknown',
-      `the response to ${what} was lost (${lost.message}), and the member list does not show the change`,
-      {
-        hint: 'the change may still be applied: check `etcd-warden member list`, then run the same command again to continue',
-        cause: lost,
-      },
-    );
+    const hint = 'the change may still be applied: check `etcd-warden member list`, then run the same command again to continue';
+    const message = `the response to ${what} was lost (${lost.message}), and the member list does not show the change`;
+    throw new WardenError('outcome-unknown', message, { hint, cause: lost });
   });
 }
 

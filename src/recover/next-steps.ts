@@ -31,14 +31,8 @@ export function joinCommandOf({ clientUrl }: LocalMember, other: OldMember, flag
   const theirs = other.clientUrls.map((url) => parseEndpoint(url, false));
   const isAlike = theirs.length > 0 && theirs.every(({ port, secure }) => port === own.port && secure === own.secure);
   const isSameHost = theirs.some(({ host }) => host === own.host);
-  return command(
-    'etcd-warden',
-    'recover',
-    '--join',
-    isAlike ? own.host : clientUrl,
-    ...(isSameHost ? ['--member', other.name] : []),
-    ...flags,
-  );
+  const memberFlag = isSameHost ? ['--member', other.name] : [];
+  return command('etcd-warden', 'recover', '--join', isAlike ? own.host : clientUrl, ...memberFlag, ...flags);
 }
 
 /** An older journal may have confirmed data with these keys, and a resume builds what was confirmed. */

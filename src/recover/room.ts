@@ -60,13 +60,8 @@ export async function checkDiskSpace({ dataDir, walDir }: DataPaths, database: N
       if (free === undefined || free >= needed) continue;
       const parts = onDisk.map((each) => `${formatBytes(each.bytes)} for ${each.what}`).join(', ');
       const elsewhere = onDisk.some(({ what }) => what === SCRATCH) ? ', or set drill.folder to another disk' : '';
-      throw new WardenError(
-        'disk-full',
-        `not enough disk space in ${path}: ${formatBytes(free)} are free, ${formatBytes(needed)} are needed`,
-        {
-          hint: `${parts}. Free up space${elsewhere}`,
-        },
-      );
+      const message = `not enough disk space in ${path}: ${formatBytes(free)} are free, ${formatBytes(needed)} are needed`;
+      throw new WardenError('disk-full', message, { hint: `${parts}. Free up space${elsewhere}` });
     }
   }
 }

@@ -80,11 +80,9 @@ export function findingText(finding: Finding, headline?: string): Text {
   const { subject, measured, evidence = [], remedy, steps = [], role } = finding;
   const { verdict, title, why, act } = findingTextOf(finding);
   const isRepeated = role === 'cause' && measured === headline;
+  const facts = [!isRepeated && measured, evidence.map((sentence) => `- ${sentence}`)];
   return [
     colored(COLORS[verdict], `${verdict === 'bad' ? 'BAD' : verdict}: ${title}${subject === undefined ? '' : ` (${subject})`}`),
-    indented(
-      [!isRepeated && measured, evidence.map((sentence) => `- ${sentence}`), `why: ${why}`, `remedy: ${remedy ?? act}`, stepsText(steps)],
-      2,
-    ),
+    indented([facts, `why: ${why}`, `remedy: ${remedy ?? act}`, stepsText(steps)], 2),
   ];
 }

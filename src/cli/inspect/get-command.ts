@@ -31,15 +31,8 @@ const PUT_FLAGS = ['put', 'putPrefix', 'withLease', 'withoutLease', 'onlyMissing
 export function getCommand(invocation: GetInvocation, variant: GetVariant): string {
   const { source = sourceArgs(invocation), target = targetArgs(invocation), action = actionArgs(invocation) } = variant;
   const [reference = '', ...selector] = source;
-  const line = command(
-    'etcd-warden',
-    'get',
-    reference,
-    ...target,
-    ...selector,
-    ...action,
-    ...optionalFlag('--store', invocation.options.store),
-  );
+  const storeFlag = optionalFlag('--store', invocation.options.store);
+  const line = command('etcd-warden', 'get', reference, ...target, ...selector, ...action, ...storeFlag);
   // A hint in JSON gets no flags at print time.
   return completeCommand(line, invocation.context.flagsFor ?? (() => []));
 }

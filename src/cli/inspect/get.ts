@@ -122,16 +122,10 @@ async function getLive(invocation: GetInvocation, target: Target): Promise<Comma
     const found = await live.get(key, signal);
     const range = `the cluster at revision ${revision}`;
     if (found !== undefined) return await showKey(invocation, { ...found, key, at: revision, source: liveJson(revision), range }, data);
-    throw (
-      (await missingObjectError(located, side, source, signal)) ??
-      new WardenError(
-        'nothing-found',
-        `the cluster has no key ${displayKey(key)}${requested === undefined ? '' : ` at revision ${requested}`}`,
-        {
-          hint: `a backup may contain it: \`${command('etcd-warden', 'get', 'latest', ...targetArgs)}\``,
-        },
-      )
-    );
+    const ofObject = await missingObjectError(located, side, source, signal);
+    const atRevision = requested === undefined ? '' : ` at revision ${requested}`;
+    const hint = `a backup may contain it: \`${command('etcd-warden', 'get', 'latest', ...targetArgs)}\``;
+    throw ofObject ?? new WardenError('nothing-found', `the cluster has no key ${displayKey(key)}${atRevision}`, { hint });
   } catch (thrown) {
     const cause = asError(thrown);
     if (!(cause instanceof WardenError) || requested === undefined) throw cause;

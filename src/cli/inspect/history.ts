@@ -113,13 +113,11 @@ export async function history(invocation: HistoryInvocation): Promise<CommandRes
       ...rowOf(line),
       ...(values ? { preview: previews.get(idOf(line.revision)) } : {}),
     }));
+    const columns = COLUMNS.filter(({ title }) => all || title !== 'BACKUPS');
     return {
       exitCode: skipped.length > 0 ? 3 : 0,
       json: { snapshot: snapshotJson(opened), ...keyJson(key), history: rows.map(nullable), skipped },
-      text: table(
-        COLUMNS.filter(({ title }) => all || title !== 'BACKUPS'),
-        rows,
-      ),
+      text: table(columns, rows),
     };
   });
 }

@@ -203,13 +203,8 @@ async function buildPlan(
   if (plan.changes.length + plan.skipped.length + plan.same > 0) return plan;
   if (plan.own > 0)
     throw refused(`${displayKey(key)} belongs to etcd-warden, and its old value is no longer valid`, 'the cluster does not need this key');
-  throw new WardenError(
-    'nothing-found',
-    `${snapshot.name} has no key ${prefix ? 'with the prefix ' : ''}${displayKey(key)} at revision ${at}`,
-    {
-      hint: deletionHint(key),
-    },
-  );
+  const message = `${snapshot.name} has no key ${prefix ? 'with the prefix ' : ''}${displayKey(key)} at revision ${at}`;
+  throw new WardenError('nothing-found', message, { hint: deletionHint(key) });
 }
 
 // The refusal and the warnings of `get --put` for Kubernetes objects.
@@ -334,11 +329,9 @@ function planText({ plan, from, clusterId, warnings, leaseAdvice }: Result): Tex
   const { changes, skipped, same } = plan;
   const added = changes.filter(({ kind }) => kind === 'added').length;
   const skippedCount = skipped.length === 0 ? '' : `, ${skipped.length} skipped`;
+  const rows = changes.map((change) => rowOf(change));
   return [
-    table(
-      COLUMNS,
-      changes.map((change) => rowOf(change)),
-    ),
+    table(COLUMNS, rows),
     skippedTable(plan),
     labelled('warning', warnings),
     overwrittenText(changes, 'TO OVERWRITE'),
@@ -387,11 +380,9 @@ function putText(result: Result, puts: readonly Put[], shown: boolean): Text {
     [plan.same, 'already identical'],
   ];
   const details = counts.filter(([number]) => number > 0).map((entry) => `, ${entry.join(' ')}`);
+  const tableRows = rows.map((put) => rowOf(put.change, put));
   return [
-    table(
-      COLUMNS,
-      rows.map((put) => rowOf(put.change, put)),
-    ),
+    table(COLUMNS, tableRows),
     !shown && [skippedTable(plan), labelled('warning', warnings), overwrittenText(changesWritten(puts), 'overwritten')],
     `from ${from} to cluster ${clusterId}: ${countOf(puts, 'put')} of ${puts.length} restored${details.join('')}`,
     countOf(puts, 'conflict', 'failed', 'not-tried') > 0 && 'rerun the same command to put the remaining keys',

@@ -83,12 +83,10 @@ const STEPS: readonly Column<StepRow>[] = [
 export function planText(observation: Observation, plan: Plan): Text {
   const { state } = observation;
   const outages = outagesOf(plan, state);
+  const rows = plan.steps.map(({ action }, index) => ({ number: index + 1, action, state }));
   return [
     needsLiveCount(state) && contentText(state),
-    table(
-      STEPS,
-      plan.steps.map(({ action }, index) => ({ number: index + 1, action, state })),
-    ),
+    table(STEPS, rows),
     labelled('warning', [...gateWarningsOf(plan, outages.length > 0), ...outages]),
     labelled('note', [...knownBugNotesOf(plan, state), ...notesOf(observation, plan)]),
     refusalsText(plan.refusals, plan.action === undefined || plan.cannotEndNospace === true ? 'not done' : 'skipped'),

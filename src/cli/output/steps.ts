@@ -46,25 +46,11 @@ function merged(steps: readonly Step[]): Step[] {
   return runs.map((run) => {
     const first = run[0]!;
     if (run.length === 1) return first;
-    const distinct = (texts: readonly (string | undefined)[], separator: string): string =>
-      [...new Set(texts)].filter(Boolean).join(separator);
-    const names = distinct(
-      run.map(({ where }) => memberNameOf(where!)),
-      ', ',
-    );
-    return {
-      ...first,
-      title: titleFor(first, `members ${names}`),
-      where: distinct(
-        run.map(({ where }) => where),
-        ', ',
-      ),
-      why:
-        distinct(
-          run.map(({ why }) => why),
-          '; ',
-        ) || undefined,
-    };
+    const distinct = (texts: readonly (string | undefined)[]): (string | undefined)[] => [...new Set(texts)].filter(Boolean);
+    const names = distinct(run.map(({ where }) => memberNameOf(where!))).join(', ');
+    const places = distinct(run.map(({ where }) => where)).join(', ');
+    const reasons = distinct(run.map(({ why }) => why)).join('; ');
+    return { ...first, title: titleFor(first, `members ${names}`), where: places, why: reasons || undefined };
   });
 }
 

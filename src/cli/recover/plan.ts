@@ -88,15 +88,8 @@ async function planNewestData(invocation: RecoverInvocation, call: PlanCall, giv
   const isDirectoryKnown = given.dataDir !== undefined || platform.dataDir !== undefined;
   const ranked = withBackupPlan(found, call, isDirectoryKnown ? undefined : foundIn);
   const plan = { ...planned.plan, warnings: [...unlistedWarningsOf(call), ...planned.plan.warnings] };
-  return planResult(
-    call,
-    { ...planned, plan },
-    {
-      json: { newest: candidatesJson(ranked) },
-      text: candidatesText(ranked, commandBuilderFor(invocation), pods === undefined),
-      best: ranked.best,
-    },
-  );
+  const text = candidatesText(ranked, commandBuilderFor(invocation), pods === undefined);
+  return planResult(call, { ...planned, plan }, { json: { newest: candidatesJson(ranked) }, text, best: ranked.best });
 }
 
 function unlistedWarningsOf({ invocation, listingError }: RestoreCall): string[] {

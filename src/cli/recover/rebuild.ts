@@ -124,32 +124,28 @@ export function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, re
   const overdue = overdueNodesOf(journal, health);
   const hasStore = hasConfiguredStore(call.context);
   const warnings = hasStore ? outcome.warnings : [...outcome.warnings, NO_BACKUP];
-  return resultOf(
-    call,
-    screen,
-    { ...outcome, warnings },
-    {
-      summary: `RECOVERED: cluster ${clusterId} runs on ${memberText(member.name)}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
-      details: [healthText(health, overdue), uncheckedText(journal.rebuild.source)],
-      ...stepsAfterRebuild(journal, {
-        endpoint,
-        health,
-        version,
-        flags: request.flags,
-        connection: connectionFlags({ ...call.context.cluster, endpoints: [journal.member.clientUrl] }),
-      }),
-      kept,
-      cleanUp: cleanUpSteps(journal, kept),
-      isPartial: (hasStore && journal.owesStores === true) || hasUncheckedValues(journal.rebuild.source.valueCheck),
-      json: {
-        clusterId,
-        revision,
-        oldData: kept,
-        endpoint: endpoint === undefined ? null : { url: endpoint.endpoint, outcome: endpoint.outcome },
-        kubernetes: healthJson(health, overdue.length === 0 ? undefined : evictionTimeOf(journal, health)),
-      },
+  const withWarnings = { ...outcome, warnings };
+  return resultOf(call, screen, withWarnings, {
+    summary: `RECOVERED: cluster ${clusterId} runs on ${memberText(member.name)}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
+    details: [healthText(health, overdue), uncheckedText(journal.rebuild.source)],
+    ...stepsAfterRebuild(journal, {
+      endpoint,
+      health,
+      version,
+      flags: request.flags,
+      connection: connectionFlags({ ...call.context.cluster, endpoints: [journal.member.clientUrl] }),
+    }),
+    kept,
+    cleanUp: cleanUpSteps(journal, kept),
+    isPartial: (hasStore && journal.owesStores === true) || hasUncheckedValues(journal.rebuild.source.valueCheck),
+    json: {
+      clusterId,
+      revision,
+      oldData: kept,
+      endpoint: endpoint === undefined ? null : { url: endpoint.endpoint, outcome: endpoint.outcome },
+      kubernetes: healthJson(health, overdue.length === 0 ? undefined : evictionTimeOf(journal, health)),
     },
-  );
+  });
 }
 
 // Says what works in Kubernetes after a recovery, and what does not yet.
@@ -271,15 +267,8 @@ function foundFacts({ clusters, quorum }: RebuildDecision): [string, Text][] {
   ];
 }
 
-function controlPlaneJson({
-  name,
-  server,
-  version,
-  endpoint,
-  oldServer,
-  filesFrom,
-  createdKeys,
-}: NewControlPlane): Record<string, unknown> {
+function controlPlaneJson(controlPlane: NewControlPlane): Record<string, unknown> {
+  const { name, server, version, endpoint, oldServer, filesFrom, createdKeys } = controlPlane;
   return { nodeName: name, server, version, endpoint: endpoint ?? null, oldServer: oldServer ?? null, filesFrom, createdKeys };
 }
 

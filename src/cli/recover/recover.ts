@@ -290,17 +290,14 @@ async function nothingBroken(call: Call): Promise<CommandResult> {
   const others = members.filter((each) => !situation.probe.isSelf(each));
   const broken = others.filter((each) => (each.learner ? !each.reachable : !isHealthy(each))).map(labelOf);
   const leftBehind = await describeWritesLeftBehind({ quorum }, call.context);
-  return healthyResult(
-    call,
-    `nothing is broken on this host: ${memberText(call.member.name)} works, and cluster ${hex(clusterId)} has a quorum`,
-    [
-      ...finishedNotes(finishedRebuildOf(call.journal, call.member), members.length, remoteFlagsOf(call.invocation)),
-      ...broken.map((name) => `${name} does not work: run \`etcd-warden recover\` there`),
-      ...(alarms.length === 0 ? [] : ['an alarm is active: run `etcd-warden doctor`']),
-      ...leftBehind,
-      'to go back in time, name the source: a backup ID, --latest or --at',
-    ],
-  );
+  const summary = `nothing is broken on this host: ${memberText(call.member.name)} works, and cluster ${hex(clusterId)} has a quorum`;
+  return healthyResult(call, summary, [
+    ...finishedNotes(finishedRebuildOf(call.journal, call.member), members.length, remoteFlagsOf(call.invocation)),
+    ...broken.map((name) => `${name} does not work: run \`etcd-warden recover\` there`),
+    ...(alarms.length === 0 ? [] : ['an alarm is active: run `etcd-warden doctor`']),
+    ...leftBehind,
+    'to go back in time, name the source: a backup ID, --latest or --at',
+  ]);
 }
 
 export async function undo(call: Call, decision: UndoDecision, given: Command): Promise<CommandResult> {

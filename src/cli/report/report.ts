@@ -112,6 +112,7 @@ function reportText(report: RunReport): Text {
   const { cluster, since, until, gaps, intervals, schedules, stores, restores } = report;
   const checks = checksOf(report);
   const longestGaps = gaps.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, MAX_ROWS);
+  const gapRows = [...longestGaps, ...intervals].sort((a, b) => (a.from < b.from ? -1 : 1));
   const sections = [
     fields([
       ['cluster', `${cluster}, ${timeText(since)} to ${timeText(until)}`],
@@ -124,10 +125,7 @@ function reportText(report: RunReport): Text {
       ['gaps', gapsText(report)],
     ]),
     table(SCHEDULE_COLUMNS, schedules),
-    table(
-      GAP_COLUMNS,
-      [...longestGaps, ...intervals].sort((a, b) => (a.from < b.from ? -1 : 1)),
-    ),
+    table(GAP_COLUMNS, gapRows),
     table(STORE_COLUMNS, stores),
     table(RUN_COLUMNS, notableRunsOf(checks, report)),
     table(RESTORE_COLUMNS, restores),

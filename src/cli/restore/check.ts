@@ -115,6 +115,7 @@ async function readRecord(path: string): Promise<RestoreRecord> {
 
 function checkCommandResult(record: RestoreRecord, result: RestoredCheck, warnings: readonly string[]): CommandResult {
   const { outcome, members, reasons, notes } = result;
+  const byName = members.toSorted((a, b) => compareNames(a.name, b.name));
   return {
     exitCode: EXIT_CODES[outcome],
     json: {
@@ -132,10 +133,7 @@ function checkCommandResult(record: RestoreRecord, result: RestoredCheck, warnin
     text: [
       headline(record, result),
       '',
-      table(
-        COLUMNS,
-        members.toSorted((a, b) => compareNames(a.name, b.name)),
-      ),
+      table(COLUMNS, byName),
       '',
       reasons.map((reason) => `  ${reason}`),
       outcome === 'waiting' && [

@@ -12,14 +12,8 @@ const COVERED_BY_NOTES: ReadonlySet<FindingCode> = new Set<FindingCode>(['store-
 /** @param steps the next steps for the operator */
 export function findingsText(findings: readonly Finding[], faults: readonly Fault[], steps: readonly Step[] = []): Text {
   const { others, reasons } = sortFindings(findings, faults);
-  return [
-    labelled(
-      'warning',
-      others.map((finding) => `${findingTextOf(finding).title}: ${finding.measured}`),
-    ),
-    nextText(steps),
-    reasons.length > 0 && colored('red', `exit code 1: ${reasons.join('; ')}`),
-  ];
+  const warnings = others.map((finding) => `${findingTextOf(finding).title}: ${finding.measured}`);
+  return [labelled('warning', warnings), nextText(steps), reasons.length > 0 && colored('red', `exit code 1: ${reasons.join('; ')}`)];
 }
 
 /** Returns the reasons for exit code 1, and the titles of all other findings. */

@@ -204,13 +204,11 @@ export function maintenanceText(maintenance: MaintenanceReport | Error, forecast
     plan.action === undefined
       ? idleText(plan)
       : `${steps}${pauseText(plan.action, state)}${enabled ? '' : '; run it manually, because maintenance.enabled is off'}`;
+  const refusals = plan.refusals.filter(({ rule }) => plan.action !== undefined || !plan.complete || !BENIGN_RULES.has(rule));
   return [
     compactionText(maintenance, nowMs),
     `maintenance: ${next}`,
-    refusalsText(
-      plan.refusals.filter(({ rule }) => plan.action !== undefined || !plan.complete || !BENIGN_RULES.has(rule)),
-      'not now',
-    ),
+    refusalsText(refusals, 'not now'),
     plan.againMs !== undefined && plan.action === undefined && !plan.complete && `next attempt: in ${duration(plan.againMs - nowMs)}`,
     window && nextWindowText('maintenance', window),
     failure !== undefined && `the last round failed ${duration(nowMs - failure.atMs)} ago (${failure.rule}): ${failure.reason}`,

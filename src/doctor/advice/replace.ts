@@ -5,6 +5,7 @@ import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import type { Member } from '../../etcd/types.ts';
 import { replaceGates } from '../../member/replace/gates.ts';
 import { rancherReplacement } from '../../member/replace/platforms.ts';
+import type { ReplaceState } from '../../member/replace/types.ts';
 import { type MemberGate, refusedBy } from '../../member/rules.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { type MemberSetup, setupFor } from '../../platform/platform.ts';
@@ -79,21 +80,17 @@ function refusalsFor(member: Member, { view, hashes, recorded }: AdviceFacts, de
   // A new member could copy wrong data.
   const { kind, wrong } = evaluateMemberData({ view, hashes, recorded });
   const differing = kind === 'named' ? wrong.map(({ id }) => id) : undefined;
-  return refusedBy(
-    replaceGates(
-      {
-        name: labelOf(member),
-        view,
-        record: undefined,
-        peerUrls: undefined,
-        data: undefined,
-        process: { peerPort: 'unknown', managed: undefined },
-        dataMoved: false,
-        checked: false,
-      },
-      { healthy: false, degraded, evidence: { log: [], differing, managed: undefined, obstacles: [] } },
-    ),
-  );
+  const state: ReplaceState = {
+    name: labelOf(member),
+    view,
+    record: undefined,
+    peerUrls: undefined,
+    data: undefined,
+    process: { peerPort: 'unknown', managed: undefined },
+    dataMoved: false,
+    checked: false,
+  };
+  return refusedBy(replaceGates(state, { healthy: false, degraded, evidence: { log: [], differing, managed: undefined, obstacles: [] } }));
 }
 
 function conditionOf({ rule, message }: MemberGate): string {

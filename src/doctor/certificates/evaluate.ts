@@ -79,16 +79,11 @@ function problemOf({ kind, fromMs, untilMs, unfit }: ObservedCertificate, nowMs:
 }
 
 function subjectOf(certificates: readonly ObservedCertificate[]): string {
-  return [
-    ...new Set(
-      certificates.map(
-        ({ kind, member, subject, place: location }) =>
-          member ?? (kind === 'ca' ? subject : kind === 'apiserver' ? 'the API server' : location),
-      ),
-    ),
-  ]
-    .toSorted()
-    .join(', ');
+  const names = certificates.map(
+    ({ kind, member, subject, place: location }) =>
+      member ?? (kind === 'ca' ? subject : kind === 'apiserver' ? 'the API server' : location),
+  );
+  return [...new Set(names)].toSorted().join(', ');
 }
 
 /** Returns one sentence per certificate, even if several ports present it. */

@@ -70,15 +70,12 @@ export async function probeOthers(
   const tls = await readPeerTls(effective);
   const { connection } = await findLocalConnection(instance);
   const isOwn = ({ id }: { readonly id: bigint }): boolean => hex(id) === identity?.memberId;
+  const withoutIds = voters.map((voter) => ({ ...voter, id: 0n }));
   const [lostUrl, signs, responses, observations, memberResponses, inStores = []] = await Promise.all([
     findLostUrl(instance, known.find(isOwn)?.peerUrls ?? [], signal),
     Promise.all(voters.map((voter) => probeOtherSigns(instance, voter, tls, signal))),
     Promise.all(voters.map(({ peerUrls }) => probeHttp(peerUrls[0]!, tls ?? { insecureSkipVerify: true }, signal))),
-    probePeers(
-      voters.map((voter) => ({ ...voter, id: 0n })),
-      tls,
-      { signal, timeoutMs: PROBE_TIMEOUT_MS },
-    ),
+    probePeers(withoutIds, tls, { signal, timeoutMs: PROBE_TIMEOUT_MS }),
     withTimeout(VOTER_PROBE_TIMEOUT_MS, signal, (limited) => probeVoters(instance, connection, voters, options, limited)).catch(() => []),
     raceTimeout(VOTER_PROBE_TIMEOUT_MS, signal, async () => readSuccessions?.()).catch(() => []),
   ]);

@@ -38,17 +38,14 @@ export async function detectMemberPlatform(
   }
   const { members } = view;
   const dataDir = cluster.restore.dataDir ?? cluster.dataDir;
-  const found = await detectPlatform(
-    {
-      clusterIds: members.length === 0 ? [] : [hex(view.clusterId)],
-      members,
-      endpoints: cluster.endpoints,
-      platform: configured,
-      dataDirs: dataDir === undefined ? [] : [dataDir],
-    },
-    signal,
-    root,
-  );
+  const query = {
+    clusterIds: members.length === 0 ? [] : [hex(view.clusterId)],
+    members,
+    endpoints: cluster.endpoints,
+    platform: configured,
+    dataDirs: dataDir === undefined ? [] : [dataDir],
+  };
+  const found = await detectPlatform(query, signal, root);
   const { rancher } = PLATFORM_TABLE[found.platform];
   if (rancher !== undefined) return { ...found, rancherNode: await readRancherNode(rancher, root) };
   return configured === 'auto' && found.local === undefined ? undefined : found;

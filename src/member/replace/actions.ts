@@ -87,16 +87,8 @@ async function executeStep(step: Exclude<Step, { kind: 'done' }>, state: Replace
     case 'start':
       return start(step, name, state, run);
     case 'catch-up':
-      return waitForNextStep(
-        step,
-        name,
-        run,
-        ({ view }) =>
-          joinProgress(
-            name,
-            view.members.find(({ id }) => id === step.member.id),
-          ).message,
-      );
+      const memberIn = ({ view }: ReplaceState): Member | undefined => view.members.find(({ id }) => id === step.member.id);
+      return waitForNextStep(step, name, run, (state) => joinProgress(name, memberIn(state)).message);
     case 'promote':
       await run.lock(`promotion of ${name}`, () => promoteMember(state.view, step.member.id, { ...run, timeoutMs: PROMOTION_TIMEOUT_MS }));
       crashPoint('after-promote');

@@ -64,14 +64,8 @@ function isUnlisted({ old, fresh, peerUrls }: Subject): boolean {
 function unknownGate({ name, view: { members } }: ReplaceState): MemberGate {
   const near = nameInOtherCase(members, name);
   const hint = 'if it has already been removed, give `member replace` its peer URLs: --peer-urls https://HOST:2380';
-  return gate(
-    'unknown-member',
-    'refused',
-    `the cluster has no member ${name}; its members are ${members.map(labelOf).toSorted().join(', ')}`,
-    {
-      hint: near === undefined ? hint : `did you mean ${near}? Otherwise, ${hint}`,
-    },
-  );
+  const message = `the cluster has no member ${name}; its members are ${members.map(labelOf).toSorted().join(', ')}`;
+  return gate('unknown-member', 'refused', message, { hint: near === undefined ? hint : `did you mean ${near}? Otherwise, ${hint}` });
 }
 
 function nameGates({ name, view: { members }, record }: ReplaceState): MemberGate[] {

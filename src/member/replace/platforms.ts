@@ -124,18 +124,8 @@ export function statefulSetGates(state: ReplaceState, { pod, isManaged, hasPlatf
           '`etcd-warden recover --statefulset NAMESPACE/NAME` replaces it from a host with kubectl. Or make sure that the pod starts with an empty data directory and --initial-cluster-state=existing, then add --platform plain',
         );
   if (!isManaged) {
-    const exec = kubectlFor(
-      `${namespace ?? ''}/${set.name}`,
-      'exec',
-      target,
-      '-c',
-      'etcd-warden',
-      '--',
-      'etcd-warden',
-      'member',
-      'replace',
-      target,
-    );
+    const inPod = ['etcd-warden', 'member', 'replace', target];
+    const exec = kubectlFor(`${namespace ?? ''}/${set.name}`, 'exec', target, '-c', 'etcd-warden', '--', ...inPod);
     return refusal(`only the pod ${target} can prepare its volume`, `run the command there, without --data-dir: ${exec}`);
   }
   if (state.view.strays.some(({ advertisedBy, removed }) => !removed && advertisedBy === name))

@@ -150,17 +150,14 @@ export async function openReplace(
       return disagreement === 'unknown' ? undefined : disagreement;
     };
     const evidence = await gatherEvidence(first, access, { manager, dataPaths: request.dataPaths, readRecorded }, context);
-    const detected = await detectPlatform(
-      {
-        clusterIds: [hex(clusterId)],
-        members: first.view.members,
-        endpoints: access.endpoints,
-        platform: request.platform ?? cluster.restore.platform,
-        dataDirs: request.dataPaths === undefined ? [] : [request.dataPaths.dataDir],
-      },
-      signal,
-      options.root,
-    );
+    const query = {
+      clusterIds: [hex(clusterId)],
+      members: first.view.members,
+      endpoints: access.endpoints,
+      platform: request.platform ?? cluster.restore.platform,
+      dataDirs: request.dataPaths === undefined ? [] : [request.dataPaths.dataDir],
+    };
+    const detected = await detectPlatform(query, signal, options.root);
     const { platform, reason } = detected;
     const { rancher } = PLATFORM_TABLE[platform];
     const managedBy = rancher && {

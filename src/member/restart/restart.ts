@@ -162,12 +162,8 @@ async function restartWith<T>(
   const keep = async (path: string): Promise<unknown> => copies.set(path, await keepBeside(path, now()));
   async function start(): Promise<StartWatch> {
     // The old settings may have it, and no failure may bring it back.
-    await applyEdits(
-      service,
-      changes.filter(({ flag }) => flag === 'force-new-cluster'),
-      keep,
-      uninterrupted,
-    );
+    const forceChanges = changes.filter(({ flag }) => flag === 'force-new-cluster');
+    await applyEdits(service, forceChanges, keep, uninterrupted);
     return startWatched(service, uninterrupted);
   }
   async function cycle(edit: () => Promise<unknown>): Promise<StartWatch> {

@@ -54,12 +54,8 @@ export async function readPodStates(
     objects.find((each) => each.kind === kind && nameOf(each) === name);
   const nodeOf = (pod: Pod | undefined): string | undefined => textOf(pod?.spec?.nodeName) || undefined;
   // Without this permission, a helper pod that does not start shows an unreachable node too, only later.
-  const nodes = await kubectl
-    .get(
-      [...new Set(objects.flatMap((each) => nodeOf(each) ?? []))].map((name) => `node/${name}`),
-      signal,
-    )
-    .catch(() => []);
+  const nodeNames = [...new Set(objects.flatMap((each) => nodeOf(each) ?? []))].map((name) => `node/${name}`);
+  const nodes = await kubectl.get(nodeNames, signal).catch(() => []);
   return members.map((member) => {
     const pod = find('Pod', member.pod.name);
     const claims: PersistentVolumeClaim[] = member.mounts

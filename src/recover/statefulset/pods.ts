@@ -82,12 +82,8 @@ export async function recreatePod(kubectl: Kubectl, { pod }: PodMember, signal: 
  */
 export async function retainVolumes(kubectl: Kubectl, claims: readonly PersistentVolumeClaim[], signal: AbortSignal): Promise<string[]> {
   const bound = claims.flatMap((claim) => textOf(claim.spec?.volumeName) || []);
-  const names = (
-    await kubectl.get(
-      bound.map((name) => `pv/${name}`),
-      signal,
-    )
-  ).map(nameOf);
+  const references = bound.map((name) => `pv/${name}`);
+  const names = (await kubectl.get(references, signal)).map(nameOf);
   for (const name of names) await kubectl.patch(`pv/${name}`, { spec: { persistentVolumeReclaimPolicy: 'Retain' } }, signal);
   return names;
 }

@@ -21,7 +21,7 @@ import type { GatheredFacts, OldMember, Read, RebuildDecision } from '../decide/
 import { compareWithFingerprints } from '../history.ts';
 import type { LocalMember } from '../host/types.ts';
 import { readRebuildHistories } from '../loss.ts';
-import { planRun } from '../plan.ts';
+import { planRun, type PlanRequest } from '../plan.ts';
 import type { Situation } from '../situation.ts';
 import type { Rebuild } from '../journal.ts';
 import { fullDatabaseWarning } from '../room.ts';
@@ -155,20 +155,18 @@ async function planAs(member: LocalMember, input: VerdictInput, context: TaskCon
   const { named, lost, others, diagnosis } = input;
   const ofSameCluster = others.filter(({ disk }) => disk.clusterId === context.member.identity?.clusterId && hasWrites(disk));
   const elsewhere = ofSameCluster.map(({ name, disk }) => ({ ...disk, disk: undefined, host: name }));
-  const { plan, readings } = await planRun(
-    {
-      command: { mode: 'recover', named, lost, survivors: [] },
-      member,
-      rebuild: { ...context.request, elsewhere, flags: [] },
-      fromCluster: { diagnosis, refine: (situation) => refine(situation, input, context.signal) },
-      degraded: context.degraded,
-      instance: undefined,
-      // The journal is that of all pods. The decision asks for a verdict only after it has found that the journal has no bearing.
-      journal: undefined,
-      controlPlane: undefined,
-    },
-    context,
-  );
+  const request: PlanRequest = {
+    command: { mode: 'recover', named, lost, survivors: [] },
+    member,
+    rebuild: { ...context.request, elsewhere, flags: [] },
+    fromCluster: { diagnosis, refine: (situation) => refine(situation, input, context.signal) },
+    degraded: context.degraded,
+    instance: undefined,
+    // The journal is that of all pods. The decision asks for a verdict only after it has found that the journal has no bearing.
+    journal: undefined,
+    controlPlane: undefined,
+  };
+  const { plan, readings } = await planRun(request, context);
   const { situation, proposal, replacement } = readings;
   if (situation !== undefined) {
     if (plan.action === 'none') return { action: 'none', situation };

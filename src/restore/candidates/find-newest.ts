@@ -73,10 +73,8 @@ export async function findNewestData(search: SourceSearch, signal: AbortSignal):
   const restores = restoreRecordsIn(catalog?.everyRestore ?? catalog?.facts ?? []);
   const records = catalog === undefined ? [] : successionsOf(catalog);
   const restored = new Set([...restores.map(({ clusterId }) => clusterId), ...graphOf(records).clusterIds]);
-  const ranked = rankSources(
-    sources.map((source) => withSuccessionChecked(source, records)),
-    restored,
-  );
+  const checked = sources.map((source) => withSuccessionChecked(source, records));
+  const ranked = rankSources(checked, restored);
 
   const reason = unknown ?? describeMissedMember(search, view, running);
   return reason === undefined ? ranked : { ...ranked, unknown: reason };

@@ -336,12 +336,8 @@ function withNewestBackupHint(error: unknown, bases: readonly Base[], timeMs: nu
   const newest = bases.findLast(({ backup }) => backup.timeMs <= timeMs);
   if (!(error instanceof WardenError) || error.code !== 'changes-damaged' || newest === undefined) return error;
   const { id } = newest.backup;
-  return new ChangesError(
-    error.code,
-    error.message,
-    `the newest backup before the requested time is at revision ${newest.revision}: \`${command(id)}\``,
-    error,
-  );
+  const hint = `the newest backup before the requested time is at revision ${newest.revision}: \`${command(id)}\``;
+  return new ChangesError(error.code, error.message, hint, error);
 }
 
 function describePrecision({ before, after }: TimeBracket): string {

@@ -180,6 +180,7 @@ async function readHostState({ request, platform, everyTarget, summary }: Prepar
   const running = restored.find(({ member, movedFrom }) => movedFrom !== undefined && setupFor(platform, member).isRunning === true);
   const etcdManifest = platform.platform === 'kubeadm' ? await findManifest(platform.unit ?? 'etcd') : undefined;
   const pods = await Promise.all(CONTROL_PLANE.map(async (pod) => ({ pod, location: await findManifest(pod) })));
+  const members = restored.map(({ member }) => member);
   return {
     runningOn: running?.movedFrom,
     mustStopEtcd: etcdManifest === undefined ? running !== undefined : etcdManifest === 'in-place',
@@ -187,11 +188,7 @@ async function readHostState({ request, platform, everyTarget, summary }: Prepar
     startedPods: pods.filter(({ location }) => location === 'in-place').map(({ pod }) => pod),
     knownPods: pods.filter(({ location }) => location !== 'missing').map(({ pod }) => pod),
     oldVoters: summary?.members.filter(({ isLearner }) => !isLearner).length ?? 0,
-    nextSettings: await readNextSettings(
-      platform,
-      restored.map(({ member }) => member),
-      signal,
-    ),
+    nextSettings: await readNextSettings(platform, members, signal),
   };
 }
 

@@ -152,18 +152,15 @@ async function selectCluster({ loaded, options, output }: BackupInvocation): Pro
 async function takeBackup(cluster: string, invocation: BackupInvocation): Promise<BackupAndPruning> {
   const { options, context } = invocation;
   const { backUpWithoutDaemon } = await import('../../../backup/without-daemon.ts');
-  return backUpWithoutDaemon(
-    {
-      cluster,
-      label: options.label,
-      acceptCluster: options.acceptCluster === true,
-      acceptLessProtection: options.acceptLessProtection === true,
-      onNewGeneration: 'refuse',
-      manual: true,
-    },
-    { prune: options.prune === true },
-    context,
-  );
+  const request = {
+    cluster,
+    label: options.label,
+    acceptCluster: options.acceptCluster === true,
+    acceptLessProtection: options.acceptLessProtection === true,
+    onNewGeneration: 'refuse',
+    manual: true,
+  } as const;
+  return backUpWithoutDaemon(request, { prune: options.prune === true }, context);
 }
 
 function backupCommandResult(

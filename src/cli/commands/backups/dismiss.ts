@@ -44,14 +44,11 @@ export const definition = defineCommand({
       const { reason } = invocation.options;
       const json = { cluster: fullName, dismissed: true, newest: newest?.id ?? null };
       if (dismissalOf(catalog) !== undefined) return { json: { ...json, stores: [] }, text: `${fullName} is already dismissed` };
-      if (newest === undefined && !(await wasWatched(config.stateDir, fullName)))
-        throw new WardenError(
-          'nothing-found',
-          `there is no backup of ${clusterText(cluster)} in ${stores.map(({ location }) => location).join(', ')}`,
-          {
-            hint: otherClustersHint(cluster, (await listClusters(stores, context)).clusters),
-          },
-        );
+      if (newest === undefined && !(await wasWatched(config.stateDir, fullName))) {
+        const locations = stores.map(({ location }) => location).join(', ');
+        const hint = otherClustersHint(cluster, (await listClusters(stores, context)).clusters);
+        throw new WardenError('nothing-found', `there is no backup of ${clusterText(cluster)} in ${locations}`, { hint });
+      }
       // Writing to any other store would make it appear to contain a cluster without backups.
       const clusterStores = stores.filter(
         ({ name }) => newest === undefined || catalog.backups.some(({ copies }) => copies.some(({ store }) => store === name)),
@@ -61,13 +58,8 @@ export const definition = defineCommand({
       const outcomes = await writeGenerationFact(clusterStores, cluster, fact, signedFactContext(invocation.context, cluster));
       const readOnlyStores = outcomes.flatMap(({ store, onlyHere }) => (onlyHere === true ? [store] : []));
       const text = `${fullName} is dismissed until it writes to the stores again`;
-      return factResult(
-        json,
-        readOnlyStores.length === 0
-          ? text
-          : `${text}; the dismissal is recorded only on this host, because access to ${readOnlyStores.join(', ')} is read-only`,
-        outcomes,
-      );
+      const caveat = `the dismissal is recorded only on this host, because access to ${readOnlyStores.join(', ')} is read-only`;
+      return factResult(json, readOnlyStores.length === 0 ? text : `${text}; ${caveat}`, outcomes);
     });
   },
 });

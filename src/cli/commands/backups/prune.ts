@@ -52,12 +52,10 @@ export const definition = defineCommand({
       if (!dryRun && result.skipped.length === 0)
         await (await import('../../../runs/tidy.ts')).tidyRecord(stores, cluster, invocation.context);
       const notes = await findUnmanagedData(stores, catalog, invocation.context);
+      const hasFailed = [...result.lines, ...(result.changes ?? [])].some(({ outcome }) => outcome === 'failed');
+      const exitCodeOfSkips = result.skipped.length > 0 ? 3 : 0;
       return {
-        exitCode: [...result.lines, ...(result.changes ?? [])].some(({ outcome }) => outcome === 'failed')
-          ? 1
-          : result.skipped.length > 0
-            ? 3
-            : 0,
+        exitCode: hasFailed ? 1 : exitCodeOfSkips,
         json: withWarnings({ ...result, ...(notes.length > 0 && { notes }) }, invocation.loaded.warnings),
         text: [pruneText(result), notes.map(({ message }) => `note: ${message}`)],
       };

@@ -17,13 +17,10 @@ export const definition = defineCommand({
   run: async (invocation) =>
     withCatalog(invocation, async ({ stores, catalog }) => {
       const { releaseBackup } = await import('../../../catalog/facts.ts');
-      const { id, ...backup } = findBackup(catalog, invocation.arguments[0]!);
-      const { outcomes, releasedGeneration } = await releaseBackup(
-        stores,
-        catalog,
-        { id, ...backup },
-        signedFactContext(invocation.context, catalog.cluster),
-      );
+      const backup = findBackup(catalog, invocation.arguments[0]!);
+      const { id } = backup;
+      const context = signedFactContext(invocation.context, catalog.cluster);
+      const { outcomes, releasedGeneration } = await releaseBackup(stores, catalog, backup, context);
       const generation = releasedGeneration === undefined ? '' : `, and so is its generation ${releasedGeneration}`;
       const wasHeld = backup.held !== undefined;
       const hadEffect = wasHeld || releasedGeneration !== undefined;
