@@ -32,10 +32,8 @@ export async function readHolders(
   if (isMajorityDown(view)) return { elected: undefined, lock: undefined, error: 'the cluster has no quorum' };
   const { clusterId, members } = view;
   const configured = accessOf(cluster);
-  const access = voterFallbackAccess(
-    configured,
-    members.map(({ endpoint, learner, reachable }) => ({ endpoint, voter: !learner, reachable })),
-  );
+  const knownMembers = members.map(({ endpoint, learner, reachable }) => ({ endpoint, voter: !learner, reachable }));
+  const access = voterFallbackAccess(configured, knownMembers);
   const coordination = openCoordination(access ?? configured, { keyPrefix: cluster.keyPrefix, clusterId, logger });
   const readSignal = abortAfter(READ_TIMEOUT_MS, signal);
   try {

@@ -222,10 +222,8 @@ export function readDraft(
       .flatMap((each) => String(each).split(/[,\n]/))
       .map((each) => each.trim())
       .filter(Boolean);
-    draft.set(
-      draft.option('backup.files'),
-      items.map((each) => (Object.hasOwn(FILE_SETS, each) ? each : resolve(each))),
-    );
+    const files = items.map((each) => (Object.hasOwn(FILE_SETS, each) ? each : resolve(each)));
+    draft.set(draft.option('backup.files'), files);
   }
   return { draft, given };
 }

@@ -58,10 +58,8 @@ export async function runProcedure<Kind extends string>(
     // A step without a result had nothing to do.
     if (notes.length === 0) continue;
     const message = notes.map((note) => (typeof note === 'string' ? note : note.warning)).join('; ');
-    pushAll(
-      warnings,
-      notes.flatMap((note) => (typeof note === 'string' ? [] : [note.warning])),
-    );
+    const newWarnings = notes.flatMap((note) => (typeof note === 'string' ? [] : [note.warning]));
+    pushAll(warnings, newWarnings);
     const done = { step: kind, message, tookMs: Math.round(performance.now() - started) };
     steps.push(done);
     logger.info({ member, step: kind, tookMs: done.tookMs }, message);

@@ -31,11 +31,8 @@ export async function keys(invocation: KeysInvocation): Promise<CommandResult> {
     const revision = chooseRevision(revisionOption(invocation, 'revision'), opened.held, opened.snapshot.name);
     const { directory, snapshot } = opened;
     if (target.certain) directory.expect?.({});
-    const { ranges, kubernetes } = await resolveRanges(
-      target,
-      [{ keys: snapshotSide(directory, revision), name: snapshot.name }],
-      context.signal,
-    );
+    const sides = [{ keys: snapshotSide(directory, revision), name: snapshot.name }];
+    const { ranges, kubernetes } = await resolveRanges(target, sides, context.signal);
     const query: KeyQuery = { prefix: kubernetes ? Buffer.alloc(0) : (target.key ?? Buffer.alloc(0)), ranges, revision, limit };
     return summary ? summarizeKeys(invocation, opened, query, depth, separator) : list(invocation, opened, query);
   });

@@ -117,10 +117,8 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
     if (!confirmed && !json) output.err(render(planText(result), output.errWidth));
     await confirm(invocation, `put ${count(changes.length, 'key')}`);
     keepRunningOnClosedPipe();
-    await client.probe(
-      changes.map(({ entry }) => entry.key),
-      signal,
-    );
+    const changedKeys = changes.map(({ entry }) => entry.key);
+    await client.probe(changedKeys, signal);
     const executed = await executePut({
       changes,
       directory: task.directory,

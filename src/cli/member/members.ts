@@ -58,12 +58,10 @@ export function membersText(view: ClusterView): Text {
   const known = knownQuorum(view);
   // etcd sorts members by ID. Sort them by name instead, with unnamed members last.
   const members = view.members.toSorted((a, b) => Number(a.name === '') - Number(b.name === '') || compareNames(a.name, b.name));
+  const rows = members.map((member) => rowOf(member, leader));
   return [
     `cluster ${cluster} (${hex(clusterId)}): ${known === undefined ? 'quorum unknown' : `${known ? 'has quorum' : 'NO QUORUM'}, ${countText(healthyOf(view).length, voters)}${members.some((member) => isUnknown(member, view)) ? ' (counted from this host)' : ''}`}`,
-    table(
-      COLUMNS,
-      members.map((member) => rowOf(member, leader)),
-    ),
+    table(COLUMNS, rows),
     [
       ...members.flatMap((member) => {
         const { error } = member;

@@ -34,10 +34,8 @@ export async function runOnceCommand(invocation: OnceInvocation): Promise<Comman
   let reports: readonly ClusterReport[];
   try {
     const clusters = selectClusters(invocation);
-    const unused = unusedOptionsOf(
-      optionsInUse(loaded),
-      clusters.map(({ name }) => name),
-    );
+    const clusterNames = clusters.map(({ name }) => name);
+    const unused = unusedOptionsOf(optionsInUse(loaded), clusterNames);
     if (unused.length > 0) context.logger.warn({ options: unused }, 'these options need the daemon; a single run does not act on them');
     reports = await runOnce({ clusters, inPod }, context);
   } catch (error) {

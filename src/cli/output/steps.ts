@@ -96,27 +96,21 @@ function groupText(group: readonly Step[], number: number): Text {
     return [hanging(`${number}. ${first.title}${locationSuffix(first)}`, INDENT), commandsUnderTitle(first.commands)];
   const shared = notesOf(first).filter((note) => group.every((step) => notesOf(step).includes(note)));
   const lastExpectedOutput = group.at(-1)!.answer;
-  return [
-    hanging(`${number}. ${first.title}${group.length === 1 ? locationSuffix(first) : ''}`, INDENT),
-    indented(
-      [
-        first.why,
-        shared.map(noteText),
-        group.map((step, index) => [
-          group.length > 1 && ['', `on ${step.where}`],
-          notesOf(step)
-            .filter((note) => !shared.includes(note))
-            .map(noteText),
-          commandsText(step.commands),
-          // Expected output that is the same for all members is printed once, at the end.
-          step.answer !== undefined &&
-            (step.answer !== lastExpectedOutput || index === group.length - 1) && ['', `expected output: ${step.answer}`],
-        ]),
-      ],
-      INDENT,
-    ),
-    '',
+  const details = [
+    first.why,
+    shared.map(noteText),
+    group.map((step, index) => [
+      group.length > 1 && ['', `on ${step.where}`],
+      notesOf(step)
+        .filter((note) => !shared.includes(note))
+        .map(noteText),
+      commandsText(step.commands),
+      // Expected output that is the same for all members is printed once, at the end.
+      step.answer !== undefined &&
+        (step.answer !== lastExpectedOutput || index === group.length - 1) && ['', `expected output: ${step.answer}`],
+    ]),
   ];
+  return [hanging(`${number}. ${first.title}${group.length === 1 ? locationSuffix(first) : ''}`, INDENT), indented(details, INDENT), ''];
 }
 
 /** A step with only a title and commands needs no empty lines. */

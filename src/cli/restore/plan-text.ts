@@ -116,16 +116,10 @@ function etcdutlText({ members, jobs }: RestorePlan): Text {
     new Set(items.map(lineOf)).size === 1 ? [[hosts.join(', '), items[0]!]] : items.map((item, at) => [hosts[at]!, item]);
   const steps = commands.flatMap((_, index) => perHost(alternatives.map((each) => each.commands[index]!)));
   const distinctNotes = new Map(alternatives.flatMap((each) => each.notes).map((note) => [lineOf(note), note]));
-  return [
-    'On a host without etcd-warden, use etcdutl instead of `etcd-warden restore`:',
-    indented(
-      [
-        steps.map(([where, command], index) => [where !== steps[index - 1]?.[0] && ['', `for ${where}`], commandsText([command])]),
-        '',
-        Array.from(distinctNotes.values(), noteText),
-      ],
-      INDENT,
-    ),
+  const manualSteps = [
+    steps.map(([where, command], index) => [where !== steps[index - 1]?.[0] && ['', `for ${where}`], commandsText([command])]),
     '',
+    Array.from(distinctNotes.values(), noteText),
   ];
+  return ['On a host without etcd-warden, use etcdutl instead of `etcd-warden restore`:', indented(manualSteps, INDENT), ''];
 }

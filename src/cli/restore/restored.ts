@@ -133,6 +133,7 @@ export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks
   const { built, announced, warnings, loss } = performed;
   const { database, targets, builder, record } = built;
   const { source, cluster, minor } = prepared.request;
+  const restoredMembers = targets.map(({ member }) => member);
   return {
     outcome: 'built',
     loss,
@@ -159,10 +160,7 @@ export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks
     announced,
     notes: performed.isUnrecorded ? [...prepared.notes, UNRECORDED] : prepared.notes,
     warnings: notReplaced === undefined ? warnings : [...warnings, `${notReplaced.reason}. To replace it, run \`${notReplaced.command}\``],
-    steps: remainingSteps(
-      plan,
-      targets.map(({ member }) => member),
-    ),
+    steps: remainingSteps(plan, restoredMembers),
   };
 }
 

@@ -125,10 +125,8 @@ function whyUnprotected({ backups }: Catalog): string {
   const flaws = backups.map(flawOf);
   if (flaws.length === 0) return 'there is no backup';
   if (flaws.length === 1) return `the only backup is ${flaws[0]}`;
-  const counts = Array.from(
-    Map.groupBy(flaws, (flaw) => flaw),
-    ([flaw, same]) => `${same.length} ${flaw}`,
-  );
+  const byFlaw = Map.groupBy(flaws, (flaw) => flaw);
+  const counts = Array.from(byFlaw, ([flaw, same]) => `${same.length} ${flaw}`);
   return `none of the ${flaws.length} backups counts: ${counts.join(', ')}`;
 }
 

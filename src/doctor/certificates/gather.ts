@@ -161,10 +161,8 @@ export function portsOf(view: Pick<ClusterView, 'members' | 'silent'> | undefine
   const ports: Port[] = [];
   const unowned = view === undefined ? configured.map(({ url }) => url) : view.silent.map(({ endpoint }) => endpoint);
   const dropped = view?.silent.filter(({ endpoint, error }) => endpoint.startsWith('https:') && isDropped(error)) ?? [];
-  pushAll(
-    skipped,
-    dropped.map(({ endpoint, error }) => `the client port ${endpoint}: ${error.message}`),
-  );
+  const droppedPorts = dropped.map(({ endpoint, error }) => `the client port ${endpoint}: ${error.message}`);
+  pushAll(skipped, droppedPorts);
   for (const url of unowned.filter((one) => !dropped.some(({ endpoint }) => endpoint === one)))
     ports.push({ kind: 'server', member: undefined, endpoint: parseEndpoint(url, false), works: false });
   const members = view?.members.toSorted((a, b) => compareNames(labelOf(a), labelOf(b))) ?? [];
@@ -200,10 +198,8 @@ function peerPort({ peerUrls }: Member, configured: readonly Endpoint[]): Endpoi
     if (!/^https:/i.test(url)) continue;
     try {
       const endpoint = parseEndpoint(url, true);
-      const why = dialRefusalReason(
-        endpoint,
-        configured.map((one) => ({ ...one, secure: true })),
-      );
+      const withTls = configured.map((one) => ({ ...one, secure: true }));
+      const why = dialRefusalReason(endpoint, withTls);
       if (why === undefined) return endpoint;
       refusal = `not connecting to ${url}: ${why}`;
     } catch {

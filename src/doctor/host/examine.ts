@@ -179,11 +179,8 @@ async function findMisconfigured(instances: readonly EtcdInstance[], subject: Su
   const fits = await Promise.all(
     instances.map(({ effective: { peerUrls, clientUrls, listenClientUrls } }) => {
       const urls = [...clientUrls, ...listenClientUrls];
-      return isOfCluster(
-        { peerUrls, clientUrls: urls.length === 0 && instances.length === 1 ? ['127.0.0.1:2379'] : urls },
-        subject,
-        signal,
-      );
+      const addresses = { peerUrls, clientUrls: urls.length === 0 && instances.length === 1 ? ['127.0.0.1:2379'] : urls };
+      return isOfCluster(addresses, subject, signal);
     }),
   );
   return instances.filter((_, index) => fits[index]);

@@ -76,10 +76,8 @@ export function evaluateRunningReleases({ members }: Pick<ClusterView, 'members'
 }
 
 function byVersion(members: readonly Member[]): ReadonlyMap<string, readonly Member[]> {
-  return Map.groupBy(
-    members.filter(({ status }) => status !== undefined),
-    ({ status }) => status!.version,
-  );
+  const responding = members.filter(({ status }) => status !== undefined);
+  return Map.groupBy(responding, ({ status }) => status!.version);
 }
 
 interface OutdatedMember {

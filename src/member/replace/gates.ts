@@ -259,14 +259,10 @@ function settingsGates(state: ReplaceState, { fresh }: Subject, { edit, managed 
   const expected = expectedSettingsOf(state);
   if (edit === undefined || expected === undefined) return [];
   const { paths, failure, isManual = false } = edit;
-  if (failure === undefined)
-    return [
-      gate(
-        'start-settings',
-        'passed',
-        paths.length === 0 ? 'its settings need no change' : `its settings can be changed in ${paths.join(', ')}`,
-      ),
-    ];
+  if (failure === undefined) {
+    const outcome = paths.length === 0 ? 'its settings need no change' : `its settings can be changed in ${paths.join(', ')}`;
+    return [gate('start-settings', 'passed', outcome)];
+  }
   const fix = [failure, ...(managed === undefined ? [] : settingsProblems(managed, expected))].join('; ');
   if (isManual || fresh !== undefined)
     return [gate('start-settings', 'warned', fix, { hint: `fix that manually: ${expected.name} will not be started until then` })];

@@ -39,12 +39,9 @@ export function restartGates(facts: RestartFacts): MemberGate[] {
   const { label, forcesNewCluster, dataProblem, hold, obstacle } = facts;
   const refusal = (rule: MemberGate['rule'], message: string | false | undefined, hint: string): MemberGate[] =>
     message ? [gate(rule, 'refused', message, { hint })] : [];
+  const forcedStart = forcesNewCluster && `${label} has --force-new-cluster: a start would remove all other members from its data`;
   return [
-    ...refusal(
-      'start-settings',
-      forcesNewCluster && `${label} has --force-new-cluster: a start would remove all other members from its data`,
-      'add --set force-new-cluster= to remove it',
-    ),
+    ...refusal('start-settings', forcedStart, 'add --set force-new-cluster= to remove it'),
     ...refusal('wrong-data', dataProblem, '`etcd-warden doctor` shows what to do'),
     ...refusal('change-under-way', hold, 'finish the recovery, replacement or restore that stopped it; `etcd-warden doctor` shows how'),
     ...refusal('out-of-reach', obstacle, 'fix that, and run this command as root'),

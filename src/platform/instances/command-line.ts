@@ -120,15 +120,12 @@ async function inContainer(args: readonly string[], outer: Omit<EtcdCommand, 'ar
   );
   const volumes = [...valuesOf('-v', '--volume').map(volumeOf), ...valuesOf('--mount').map(mountOf)];
   const [image = '', ...command] = args.slice(at);
-  return inImage(
-    { image, argv: [...valuesOf('--entrypoint').slice(-1), ...command] },
-    {
-      environment,
-      view: viewThrough(volumes, valuesOf('-w', '--workdir').at(-1), root),
-      gap: files.includes(undefined) ? 'the environment file of its container cannot be read' : outer.gap,
-    },
-    root,
-  );
+  const container = {
+    environment,
+    view: viewThrough(volumes, valuesOf('-w', '--workdir').at(-1), root),
+    gap: files.includes(undefined) ? 'the environment file of its container cannot be read' : outer.gap,
+  };
+  return inImage({ image, argv: [...valuesOf('--entrypoint').slice(-1), ...command] }, container, root);
 }
 
 export function isEtcdImage(image: string): boolean {

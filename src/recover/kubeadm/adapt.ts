@@ -210,11 +210,8 @@ async function markNode(connection: Connection, { name, criSocket }: RebuildFact
   const taintsOf = (each: Node): JsonObject[] => objectsOf(each.spec?.taints);
   const isTainted = (each: Node): boolean => taintsOf(each).some(({ key }) => key === ROLE);
   if (hasLabel(node, ROLE)) return;
-  const list: NodeList | undefined = await requestObject(
-    connection,
-    { path: `/api/v1/nodes?labelSelector=${encodeURIComponent(ROLE)}` },
-    signal,
-  );
+  const nodesRequest = { path: `/api/v1/nodes?labelSelector=${encodeURIComponent(ROLE)}` };
+  const list: NodeList | undefined = await requestObject(connection, nodesRequest, signal);
   const old = objectsOf(list?.items);
   const patch = {
     metadata: {

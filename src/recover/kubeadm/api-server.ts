@@ -177,11 +177,8 @@ export async function checkEndpoint({ root, signal }: HostOptions): Promise<Endp
 
 /** @returns an empty string if there is none, or if the administrator may not read it. The kubeconfig then decides */
 async function fetchControlPlaneEndpoint(connection: Connection, signal: AbortSignal): Promise<string> {
-  const stored: ConfigMap | undefined = await requestObject(
-    connection,
-    { path: configMapPath('kube-system', 'kubeadm-config') },
-    signal,
-  ).catch(() => undefined);
+  const configRequest = { path: configMapPath('kube-system', 'kubeadm-config') };
+  const stored: ConfigMap | undefined = await requestObject(connection, configRequest, signal).catch(() => undefined);
   signal.throwIfAborted();
   const config = await parseYaml(textOf(stored?.data?.['ClusterConfiguration']));
   return textOf(partOf((config ?? {}) as JsonObject, 'controlPlaneEndpoint'));

@@ -25,10 +25,8 @@ export async function scale(kubectl: Kubectl, set: EtcdStatefulSet, replicas: nu
 }
 
 export async function listPods(kubectl: Kubectl, members: readonly PodMember[], signal: AbortSignal): Promise<Pod[]> {
-  return kubectl.get(
-    members.map(({ pod }) => `pod/${pod.name}`),
-    signal,
-  );
+  const podNames = members.map(({ pod }) => `pod/${pod.name}`);
+  return kubectl.get(podNames, signal);
 }
 
 interface Stop {

@@ -129,10 +129,8 @@ export async function readObjects(
     ...listOf(container.envFrom).map((each) => each?.configMapRef?.name),
     ...listOf(container.env).map((each) => each?.valueFrom?.configMapKeyRef?.name),
   ];
-  const configMaps = await kubectl.get(
-    [...new Set(references.flatMap((each) => textOf(each) || []))].map((each) => `configmap/${each}`),
-    signal,
-  );
+  const configMapNames = [...new Set(references.flatMap((each) => textOf(each) || []))].map((each) => `configmap/${each}`);
+  const configMaps = await kubectl.get(configMapNames, signal);
   return { set: findEtcdStatefulSet([object, ...configMaps]), objects };
 }
 

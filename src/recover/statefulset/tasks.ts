@@ -178,10 +178,8 @@ export const TASKS = {
     if ((await readDigest(RECEIVED_DATABASE, context.signal)).sha256 !== database.sha256)
       throw new WardenError('snapshot-hash-mismatch', `the database was damaged on its way to ${context.member.name}`);
     const source = { kind: 'file', path: RECEIVED_DATABASE, identity: undefined, revision: undefined } as const;
-    const built = await build(
-      { ...move, rebuild: { ...rebuild, source, bump: undefined, only: [], without: [], omitsLeaderKeys: false } },
-      context,
-    );
+    const unfiltered = { ...move, rebuild: { ...rebuild, source, bump: undefined, only: [], without: [], omitsLeaderKeys: false } };
+    const built = await build(unfiltered, context);
     await rm(RECEIVED_DATABASE);
     return built;
   },

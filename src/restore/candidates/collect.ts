@@ -174,10 +174,8 @@ export function parseSurvivorArg(text: string): DataSource {
   );
   const [name, location, host] = [values.get('name'), values.get('place'), values.get('host')];
   const numbers = ['term', 'index', 'revision'].map((field) => values.get(field) ?? '');
-  pushAll(
-    numbers,
-    ['waiting', 'uncommitted'].flatMap((field) => values.get(field) ?? []),
-  );
+  const entryCounts = ['waiting', 'uncommitted'].flatMap((field) => values.get(field) ?? []);
+  pushAll(numbers, entryCounts);
   if (name === undefined || location === undefined || host === undefined || !numbers.every((value) => /^\d{1,20}$/.test(value)))
     throw usageError(
       `--survivor ${JSON.stringify(text)} is not a valid data directory summary from another host`,

@@ -125,10 +125,8 @@ async function build(
     // Check this first, because mixed histories would explain a hash mismatch.
     const otherHistory = await history.check(db, provedAt, signal);
     if (failure !== undefined) throw failure;
-    pushAll(
-      doubts,
-      [otherHistory, history.unlinked(provedAt)].filter((each) => each !== undefined),
-    );
+    const historyDoubts = [otherHistory, history.unlinked(provedAt)].filter((each) => each !== undefined);
+    pushAll(doubts, historyDoubts);
     // A command that prints notes immediately does not need them in the result.
     if (inputs.note !== undefined) for (const doubt of doubts.splice(0)) inputs.note(doubt);
     return { databaseBytes, store, provedAt, doubts };

@@ -104,10 +104,10 @@ function pendingConditions(record: RestoreRecord, name: string, { status, listed
     late.push(`${name} follows leader ${hex(status.leader)}, which is not in the restore record`);
   // A member publishes its client URLs once it is ready to serve clients.
   const unpublished = (listed ?? []).filter((member) => member.clientUrls.length === 0 || member.name === '');
-  pushAll(
-    late,
-    unpublished.map((member) => `${nameOf(record, hex(member.id))} has not published its client URLs to ${name} yet`),
+  const unpublishedNotes = unpublished.map(
+    (member) => `${nameOf(record, hex(member.id))} has not published its client URLs to ${name} yet`,
   );
+  pushAll(late, unpublishedNotes);
   return late;
 }
 
@@ -146,10 +146,8 @@ export async function findServingOldMembers(search: OldMemberSearch, signal: Abo
   const wasReplaced = (members: readonly MemberAddresses[]): boolean => members.some(isRestored);
 
   const dataDirs = await findDataDirs(search, signal);
-  const versions = await readDataVersions(
-    dataDirs.map((dataDir) => ({ dataDir, walDir: undefined })),
-    signal,
-  );
+  const dataPaths = dataDirs.map((dataDir) => ({ dataDir, walDir: undefined }));
+  const versions = await readDataVersions(dataPaths, signal);
   const former = versions.flatMap(({ members, isSetAside }) => (isSetAside && wasReplaced(members) ? members : []));
   const omitted = distinctMembers(former.filter((member) => !isRestored(member)));
 

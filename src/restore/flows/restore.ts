@@ -106,11 +106,8 @@ export async function runRestore(
       await run.confirm(old, source.name);
     }
 
-    const done = await performRestore(
-      await withRoomBelowQuota(options, prepared),
-      { stores: inputs.stores, loss, onSwap: run.onSwap },
-      context,
-    );
+    const withRoom = await withRoomBelowQuota(options, prepared);
+    const done = await performRestore(withRoom, { stores: inputs.stores, loss, onSwap: run.onSwap }, context);
     const ended = await endUnfinishedRecoveries(prepared);
     const toSave = await findRestoreSaveWarnings(old.paths, loss);
     const notReplaced = await findNotReplaced(options, prepared, old, planInput);

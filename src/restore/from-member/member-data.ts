@@ -252,10 +252,8 @@ class BaseSearch {
       const newest = await bases.find(({ clusterId }) => clusterId === hex(wholeLog.clusterId))?.open();
       if (newest !== undefined) databases.push(await writeBase(newest.source, join(scratch, 'backup.db'), context.signal));
     }).catch((error: unknown) => this.#skip('older versions cannot be read from a backup', error));
-    const target = join(
-      options.olderVersionsDirectory ?? options.directory,
-      `older-versions-${hex(wholeLog.clusterId)}-${wholeLog.last.index}.db`,
-    );
+    const parent = options.olderVersionsDirectory ?? options.directory;
+    const target = join(parent, `older-versions-${hex(wholeLog.clusterId)}-${wholeLog.last.index}.db`);
     const keys = await saveOlderVersions({ salvaged: file, loss, databases, target }, context.signal);
     return keys === 0 ? null : { file: target, keys };
   }

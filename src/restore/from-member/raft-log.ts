@@ -55,10 +55,8 @@ export async function readRaftLog(directory: string, applied: number, signal: Ab
   if (names instanceof Error) return `the write-ahead log cannot be read: ${names.message}`;
   const files = logFiles(names ?? []);
   if (files.length === 0) return `${directory} has no write-ahead log`;
-  const start = Math.max(
-    0,
-    files.findLastIndex(({ index }) => index <= applied),
-  );
+  const containingFile = files.findLastIndex(({ index }) => index <= applied);
+  const start = Math.max(0, containingFile);
   const log = new RaftLogBuilder(applied);
   let before: number | undefined;
   let end: RaftLog['end'] | undefined;

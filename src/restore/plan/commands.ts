@@ -247,18 +247,14 @@ export function prepareHosts(input: PlanInput): PlanStep[] {
   const { keys, volumes, certificates } = fromPod;
   const isRancher = PLATFORM_TABLE[platform].rancher !== undefined;
   const dataDirs = [...new Set(targets.map(({ dataDir }) => dataDir))].join(', ');
+  const readCheck = `${sourceCommand(input, ...readArgs(input))} > /dev/null`;
   return [
     step({
       name: 'prepare-hosts',
       title: 'check that the hosts can read the backup',
       why: "this plan was printed in a pod, but its commands run on the hosts, as root. They need the etcd-warden executable, and none of the pod's files. Do not stop anything until this step succeeds",
       where: isRancher ? 'the first server' : EACH_MEMBER_HOST,
-      commands: [
-        thenReady(
-          ...(isRancher || certificates.length === 0 ? [] : [command('ls', ...certificates)]),
-          `${sourceCommand(input, ...readArgs(input))} > /dev/null`,
-        ),
-      ],
+      commands: [thenReady(...(isRancher || certificates.length === 0 ? [] : [command('ls', ...certificates)]), readCheck)],
       answer: '"ready"',
       notes: [
         ...(keys.length === 0

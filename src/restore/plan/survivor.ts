@@ -91,21 +91,14 @@ function binarySteps({ noEtcd, stagingDir }: PlannedSurvivor): PlanStep[] {
   const { reason, running, release } = noEtcd;
   const directory = binaryDirectoryOf(noEtcd, stagingDir);
   const binary = `${directory}/etcd`;
+  const copyAndTest = and(command('cp', running ?? './etcd', binary), command('chmod', '0700', binary), command(binary, '--version'));
   return [
     step({
       name: 'keep-program',
       title: running === undefined ? `get an etcd ${release} binary` : 'copy the running etcd binary',
       why: `a later step needs the binary to apply the raft log, and ${reason}`,
       where: 'this host',
-      commands: [
-        described(
-          'Copy the binary to a directory that only you can change, and test it.',
-          inStagingDir(
-            directory,
-            and(command('cp', running ?? './etcd', binary), command('chmod', '0700', binary), command(binary, '--version')),
-          ),
-        ),
-      ],
+      commands: [described('Copy the binary to a directory that only you can change, and test it.', inStagingDir(directory, copyAndTest))],
       answer: '"etcd Version: ..."; do not continue without it',
       ...(running === undefined
         ? {

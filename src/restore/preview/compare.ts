@@ -95,14 +95,10 @@ export async function compareData(comparison: Comparison): Promise<void> {
 }
 
 async function compareValues(undecided: readonly Undecided[], { tally, signal, reached }: Comparison): Promise<void> {
-  const now = await readDigests(
-    undecided.map((each) => each.now),
-    signal,
-  );
-  const restored = await readDigests(
-    undecided.map((each) => each.restored),
-    signal,
-  );
+  const currentSides = undecided.map((each) => each.now);
+  const now = await readDigests(currentSides, signal);
+  const restoredSides = undecided.map((each) => each.restored);
+  const restored = await readDigests(restoredSides, signal);
   for (const [index, { key, now: present }] of undecided.entries()) {
     if (now[index] === restored[index]) {
       reached.counts.changed -= 1;

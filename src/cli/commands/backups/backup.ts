@@ -205,34 +205,28 @@ export function backupText(result: BackupResult, inherited: InheritedKeys = {}):
     result;
   // Missing keys are reported as warnings.
   const keys = kubernetes?.keys?.filter(({ fault }) => fault === undefined) ?? [];
-  return [
-    `backup ${id} of ${clusterText(cluster)}: ${outcomeText(result)}`,
-    indented(
-      [
-        `revision ${revision} from ${memberText(member)} (${role}), ${formatBytes(plainBytes)} stored as ${formatBytes(storedBytes)} in ${formatDurationShort(durationMs)}`,
-        proofText(result),
-        result.stores.map(({ store, outcome: stored, error }) => [
-          `${store}: ${stored === 'stored' ? 'stored and confirmed' : `FAILED: ${error?.message}`}`,
-          error?.hint !== undefined && `  ${hintLine(error.hint)}`,
-        ]),
-        `${keyText('encrypted', result.encrypted, inherited.encryption)}, ${keyText('signed', result.signed, inherited.signing)}`,
-        result.files !== undefined &&
-          `${count(result.files.count, 'file or directory', 'files and directories')} from this host stored with the backup`,
-        keys.length > 0 && `API server keys: ${describeNeeds({ ...kubernetes, keys }).join('; ')}`,
-        // The proof line already explains why there is no proof.
-        result.warnings
-          .filter(({ code }) => code !== 'unproved')
-          .map((each) => `${isShortfall(each) ? 'NOT AS CONFIGURED' : 'warning'}: ${each.message}`),
-        takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,
-        newGeneration !== undefined && `a new generation of backups starts, apart from the earlier ones: ${newGeneration.reason}`,
-        newGeneration?.accepted === false && 'it is not accepted: `etcd-warden accept-cluster --dry-run` shows which writes it lacks',
-        suspect !== undefined && `SUSPECT, so it is kept, but not restored by default: ${suspect}`,
-        outcome === 'partial' &&
-          'the daemon copies the backup to the other stores later; without a daemon, run `etcd-warden copy --missing`',
-      ],
-      2,
-    ),
+  const details = [
+    `revision ${revision} from ${memberText(member)} (${role}), ${formatBytes(plainBytes)} stored as ${formatBytes(storedBytes)} in ${formatDurationShort(durationMs)}`,
+    proofText(result),
+    result.stores.map(({ store, outcome: stored, error }) => [
+      `${store}: ${stored === 'stored' ? 'stored and confirmed' : `FAILED: ${error?.message}`}`,
+      error?.hint !== undefined && `  ${hintLine(error.hint)}`,
+    ]),
+    `${keyText('encrypted', result.encrypted, inherited.encryption)}, ${keyText('signed', result.signed, inherited.signing)}`,
+    result.files !== undefined &&
+      `${count(result.files.count, 'file or directory', 'files and directories')} from this host stored with the backup`,
+    keys.length > 0 && `API server keys: ${describeNeeds({ ...kubernetes, keys }).join('; ')}`,
+    // The proof line already explains why there is no proof.
+    result.warnings
+      .filter(({ code }) => code !== 'unproved')
+      .map((each) => `${isShortfall(each) ? 'NOT AS CONFIGURED' : 'warning'}: ${each.message}`),
+    takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,
+    newGeneration !== undefined && `a new generation of backups starts, apart from the earlier ones: ${newGeneration.reason}`,
+    newGeneration?.accepted === false && 'it is not accepted: `etcd-warden accept-cluster --dry-run` shows which writes it lacks',
+    suspect !== undefined && `SUSPECT, so it is kept, but not restored by default: ${suspect}`,
+    outcome === 'partial' && 'the daemon copies the backup to the other stores later; without a daemon, run `etcd-warden copy --missing`',
   ];
+  return [`backup ${id} of ${clusterText(cluster)}: ${outcomeText(result)}`, indented(details, 2)];
 }
 
 function keyText(protection: string, isApplied: boolean, file: string | undefined): string {

@@ -17,10 +17,8 @@ export const definition = defineCommand({
       const from = storesNamed(invocation, stores);
       const dryRun = invocation.options.dryRun === true;
       const { deleteBackup } = await import('../../../backup/cleanup/delete.ts');
-      const { id, removals, warnings } = await deleteBackup(
-        { id: invocation.arguments[0]!, from, stores, catalog, settings, dryRun },
-        invocation.context,
-      );
+      const request = { id: invocation.arguments[0]!, from, stores, catalog, settings, dryRun };
+      const { id, removals, warnings } = await deleteBackup(request, invocation.context);
       for (const warning of warnings) printNote(invocation.output, warning, 'warning');
       const results = removals.map(({ store, outcome, kept, reason: objection, error }) => {
         const objects = kept.map(({ key, until, reason }) => ({ key, until: until?.toISOString() ?? null, reason }));
