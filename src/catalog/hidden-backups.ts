@@ -112,10 +112,8 @@ async function findLocked(versions: Versions, newestFirst: readonly StoredBackup
     const batch = newestFirst.slice(at, at + LOCK_BATCH_SIZE);
     const results = await Promise.all(batch.map(({ hidden }) => versions.isLocked(hidden[0]!, { signal })));
     if (!results.includes(true)) break;
-    pushAll(
-      locked,
-      batch.filter((_, index) => results[index]),
-    );
+    const lockedInBatch = batch.filter((_, index) => results[index]);
+    pushAll(locked, lockedInBatch);
   }
   return locked;
 }

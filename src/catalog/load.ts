@@ -203,13 +203,8 @@ export async function readCatalog(
 function lateStoreError(store: Store, code: ErrorCode, tookMs: number): WardenError {
   const trouble = store.retryReason?.();
   const why = trouble === undefined ? '' : `: ${trouble}`;
-  return new WardenError(
-    code,
-    `${store.name} could not be listed within ${formatDurationShort(tookMs)}, although another store could${why}`,
-    {
-      hint: 'this run continues without that store; `etcd-warden config check --connect` tests it',
-    },
-  );
+  const message = `${store.name} could not be listed within ${formatDurationShort(tookMs)}, although another store could${why}`;
+  return new WardenError(code, message, { hint: 'this run continues without that store; `etcd-warden config check --connect` tests it' });
 }
 
 // A manifest names its stores, and never changes. This finds the stores that it means by names that no longer exist,

@@ -1,6 +1,5 @@
 /** Notices when backups lose what earlier ones had: encryption, a signature, or host files. Pure. */
-import { noQuorumWarningOf } from '../format/backup-warnings.ts';
-import { filesGapOf } from '../format/files-gap.ts';
+import { filesGapOf, noQuorumWarningOf } from '../format/backup-warnings.ts';
 import type { Manifest } from '../format/types.ts';
 import { backupsFor } from './choice.ts';
 import type { Backup, Catalog } from './types.ts';

@@ -154,7 +154,7 @@ export function revisionClock(
   for (let index = known.length - 1, least = Infinity; index >= 0; index -= 1)
     earliest[index] = least = Math.min(least, known[index]!.timeMs);
   function reachedMs(revision: bigint): number {
-    const index = firstAtLeast(known, revision);
+    const index = partitionPoint(known.length, (at) => known[at]!.revision < revision);
     return earliest[index] ?? maximum([0, ...backups.map(({ timeMs }) => timeMs)]);
   }
   return {
@@ -162,10 +162,6 @@ export function revisionClock(
     lastMs: (revision) => maximum([reachedMs(revision), ...seen.filter((mark) => mark.revision === revision).map(({ timeMs }) => timeMs)]),
     at: (timeMs) => known.findLast((mark) => mark.timeMs <= timeMs)?.revision,
   };
-}
-
-function firstAtLeast(sorted: readonly { readonly revision: bigint }[], revision: bigint): number {
-  return partitionPoint(sorted.length, (index) => sorted[index]!.revision < revision);
 }
 
 /** Converts revisions to strings, for JSON output and job results. */

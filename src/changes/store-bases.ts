@@ -108,10 +108,8 @@ function historiesOf(catalog: Catalog, { segments: all, keepMs }: KeptChanges, n
     const kept = windowStart(catalog, all, generationId, keepMs, nowMs) ?? (isReleased ? undefined : bases.at(-1)?.revision);
     if (kept === undefined) return [];
     // Retention's margin for wrong clocks grows when backups are pruned, which would bring some of them back.
-    const clock = revisionClock(
-      bases.map(({ backup }) => backup),
-      [],
-    );
+    const baseBackups = bases.map(({ backup }) => backup);
+    const clock = revisionClock(baseBackups, []);
     const exact = clock.at(nowMs - (keepMs ?? Infinity)) ?? 0n;
     const since = exact > kept ? exact : kept;
     const range = coverage(segments).find(({ first, last }) => first - 1n <= since && since <= last);

@@ -4,11 +4,14 @@ import { maximum, minimum } from '../util/values.ts';
 import { type Attempt, COPIED, type History, type Period, type TimeRange, TimeRanges, UNCONFIRMED } from './history.ts';
 import type { CountedSchedule, Slot, SlotAccount } from './slots.ts';
 
-/** From one backup to the next. Times are in RFC 3339. */
-export interface Interval {
+export interface Times {
   readonly from: string;
   readonly to: string;
   readonly durationMs: number;
+}
+
+/** From one backup to the next. Times are in RFC 3339. */
+export interface Interval extends Times {
   /** No backup has ended it within the period. */
   readonly ongoing: boolean;
   /** The error codes of its failed runs, or `overrun`, `paused`, `stopped` or `suspect`. Empty if the cause is unknown. */
@@ -252,9 +255,11 @@ function withoutOlderCopies(arrivals: readonly (Event & { readonly backup: strin
 }
 
 function intervalOf(span: Span, causes: readonly string[]): Interval {
-  const { fromMs, toMs, ongoing, maxAgeMs } = span;
-  const [from, to] = [new Date(fromMs).toISOString(), new Date(toMs).toISOString()];
-  return { from, to, durationMs: lengthOf(span), ongoing, causes: [...new Set(causes)], maxAgeMs };
+  return { ...timesOf(span), ongoing: span.ongoing, causes: [...new Set(causes)], maxAgeMs: span.maxAgeMs };
+}
+
+export function timesOf({ fromMs, toMs }: TimeRange): Times {
+  return { from: new Date(fromMs).toISOString(), to: new Date(toMs).toISOString(), durationMs: toMs - fromMs };
 }
 
 function longestFirst(spans: readonly Span[]): Span[] {

@@ -81,11 +81,7 @@ export async function readRunDays(
     return found;
   }
   const results = await Promise.all(stores.map(readStore));
-  const daysOf = ({ counted }: StoreDays): RunDay[] =>
-    combineDays(
-      [...counted.values()].flatMap(({ days }) => days),
-      (a, b) => a + b,
-    );
+  const daysOf = ({ counted }: StoreDays): RunDay[] => sumDays([...counted.values()].flatMap(({ days }) => days));
   const firstMs = minimum(results.map(({ listed }) => listed?.firstMs ?? Infinity));
   // Most runs are in every store.
   return { days: combineDays(results.flatMap(daysOf), Math.max), knownSinceMs: maximum([firstMs, ...results.map(readSinceMsOf)]) };
@@ -111,15 +107,11 @@ async function updateCounts(stored: StoredRecord, sinceDay: string, today: strin
   for (const key of counted.keys()) if (!keys.has(key)) counted.delete(key);
   async function count(object: ListedObject): Promise<void> {
     const { key, runs, problem } = await stored.read(object);
-    if (problem === undefined) counted.set(key, { key, days: combineDays(runs.flatMap(dayOfRun), (a, b) => a + b) });
+    if (problem === undefined) counted.set(key, { key, days: sumDays(runs.flatMap(dayOfRun)) });
   }
   // The newest days matter most, and the time may not suffice for all.
-  await Promise.all(
-    objects
-      .filter(({ key }) => !counted.has(key))
-      .reverse()
-      .map(count),
-  );
+  const uncounted = objects.filter(({ key }) => !counted.has(key));
+  await Promise.all(uncounted.reverse().map(count));
 }
 
 function dayOfRun(run: Recorded): RunDay[] {
@@ -131,4 +123,8 @@ function dayOfRun(run: Recorded): RunDay[] {
   // The daemon leaves out a slow store on purpose, and copies the backup later.
   const isFaulty = run.stores.some(({ code }) => code !== undefined && code !== 'store-slow');
   return [{ ...day, backups: 1, faulty: Number(isFaulty), proved: Number(run.proved === true) }];
+}
+
+function sumDays(days: readonly RunDay[]): RunDay[] {
+  return combineDays(days, (a, b) => a + b);
 }

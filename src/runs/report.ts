@@ -11,8 +11,8 @@ import type { StoredCheck } from '../format/types.ts';
 import type { Store } from '../store/types.ts';
 import { minimum } from '../util/values.ts';
 import { runScheduleOf } from './write.ts';
-import { type Doubt, type GapRules, type Gaps, gapsOf } from './gaps.ts';
-import { History, type ObjectNote, readRecord, type RunRecord, type TimeRange } from './history.ts';
+import { type Doubt, type GapRules, type Gaps, gapsOf, type Times, timesOf } from './gaps.ts';
+import { History, type ObjectNote, readRecord, type RunRecord } from './history.ts';
 import { pendingRunsOf } from './pending.ts';
 import { type Slot, SLOT_OUTCOMES, type SlotOutcome, type SlotRules, slotsOf } from './slots.ts';
 import type { CheckRun, Recorded, RunSchedule } from './types.ts';
@@ -41,12 +41,6 @@ export interface RunReport extends Omit<Gaps, 'isExceeded'> {
 
 /** `unsigned` counts the slots that rest on unsigned entries. */
 export type SlotCounts = Readonly<Record<'due' | SlotOutcome | 'unsigned', number>>;
-
-interface Times {
-  readonly from: string;
-  readonly to: string;
-  readonly durationMs: number;
-}
 
 export interface Restore {
   readonly kind: 'restore' | 'recovery';
@@ -178,10 +172,6 @@ function dismissedMsOf({ facts }: Stored, { attempts }: History): number {
   const newest = attempts.findLast(({ backup }) => backup !== undefined)?.backup;
   const dismissal = facts.find((fact) => fact.kind === 'dismissal' && fact.backup === newest);
   return dismissal === undefined ? Infinity : Math.max(Date.parse(dismissal.time), (attempts.at(-1)?.timeMs ?? 0) + 1);
-}
-
-function timesOf({ fromMs, toMs }: TimeRange): Times {
-  return { from: new Date(fromMs).toISOString(), to: new Date(toMs).toISOString(), durationMs: toMs - fromMs };
 }
 
 function countsOf(slots: readonly Slot[]): SlotCounts {

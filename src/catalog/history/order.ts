@@ -43,12 +43,8 @@ export function sortByDataAge<T extends Listed>(
 function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
   // The revision of a suspect backup may be damaged, and imported backups can come from any history.
   const reliable = backups.filter((backup) => !isImported(backup) && backup.suspect === undefined);
-  const histories = new Map(
-    Array.from(
-      Map.groupBy(reliable, (backup) => backup.generationId),
-      ([generationId, own]) => [generationId, byContent(own)],
-    ),
-  );
+  const byGeneration = Map.groupBy(reliable, (backup) => backup.generationId);
+  const histories = new Map(Array.from(byGeneration, ([generationId, own]) => [generationId, byContent(own)]));
   const sequences: T[][] = [];
   let last: string | undefined;
   for (const generationId of generationIdsInOrder(histories)) {

@@ -15,6 +15,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { clusterText } from '../../util/names.ts';
 import { liveClusterOf, type RunningCluster } from '../probe-owner.ts';
 import type { BackupNeed, RecordingState } from '../recorder-state.ts';
+import type { TimedRevision } from '../recovery-window.ts';
 import type { RevisionRange } from '../segments/segments.ts';
 import type { BreakReason } from './recording-report.ts';
 import type { Break } from './revision-chain.ts';
@@ -86,21 +87,15 @@ export async function readBackups(
 // Decides where a recorder starts or resumes, and whether a new backup is needed. Pure.
 
 /** The newest usable backup of the current generation. */
-export interface NewestBackup {
-  readonly generationId: string;
-  readonly revision: bigint;
-  readonly timeMs: number;
+export interface NewestBackup extends TimedRevision {
   /** The fingerprints of the backup. */
   readonly records?: readonly string[];
 }
 
-export interface StartInputs {
+export interface StartInputs extends KnownBackups {
   readonly clusterId: string;
   /** The newest revision of the cluster. */
   readonly revision: bigint;
-  /** Undefined if no store responds. */
-  readonly generation: DetectedGeneration['kind'] | undefined;
-  readonly backup: NewestBackup | undefined;
   /** The recorded ranges of the backup's generation, oldest first. */
   readonly ranges: readonly RevisionRange[];
   readonly state: RecordingState | undefined;

@@ -56,10 +56,7 @@ const DELETE_KEY_BYTES = 18;
 const MAX_ENTRY_BYTES = 2 ** 31 - 1;
 
 export function encodeHeader(header: SegmentHeader): Buffer {
-  const text = Buffer.from(JSON.stringify(header));
-  const entry = allocateEntry(LETTERS.header, text.length);
-  text.copy(entry, PREFIX);
-  return entry;
+  return textEntry(LETTERS.header, Buffer.from(JSON.stringify(header)));
 }
 
 /** @returns the start of a record's entry; the KeyValue follows */
@@ -93,16 +90,11 @@ export function encodeHash(revision: bigint, compactRevision: bigint, hash: numb
 }
 
 export function encodeEarlier(records: readonly string[]): Buffer {
-  const text = Buffer.from(records.join(' '));
-  const entry = allocateEntry(LETTERS.earlier, text.length);
-  text.copy(entry, PREFIX);
-  return entry;
+  return textEntry(LETTERS.earlier, Buffer.from(records.join(' ')));
 }
 
 export function encodeSignature(signature: string): Buffer {
-  const entry = allocateEntry(LETTERS.signature, signature.length);
-  entry.write(signature, PREFIX, 'latin1');
-  return entry;
+  return textEntry(LETTERS.signature, Buffer.from(signature, 'latin1'));
 }
 
 export function encodeEnd(last: bigint, records: number): Buffer {
@@ -113,6 +105,12 @@ function allocateEntry(letter: number, length: number): Buffer {
   const entry = Buffer.allocUnsafe(PREFIX + length);
   entry.writeUInt32LE(1 + length, 0);
   entry[4] = letter;
+  return entry;
+}
+
+function textEntry(letter: number, text: Buffer): Buffer {
+  const entry = allocateEntry(letter, text.length);
+  text.copy(entry, PREFIX);
   return entry;
 }
 
@@ -205,7 +203,7 @@ export function readPrefix(bytes: Buffer, name = 'a local segment'): IntactPrefi
   for (let at = 0; bytes.length - at >= PREFIX;) {
     const length = bytes.readUInt32LE(at);
     if (length === 0 || bytes.length - at - 4 < length) break;
-    const entry = decode(bytes.subarray(at + 4, at + 4 + length), name);
+    const entry = entryAt(bytes, at, name);
     at += 4 + length;
     if (entry?.kind === 'header') ({ header } = entry);
     else if (entry?.kind === 'record') records += 1;

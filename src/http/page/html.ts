@@ -1,5 +1,6 @@
 /** Builds HTML. All text goes through {@link escapeText}, because names, keys, paths and errors can contain anything. */
 import type { Verdict } from '../../doctor/types.ts';
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../util/units.ts';
 import { getOrCreate } from '../../util/values.ts';
 
 /** Markup that needs no escaping. */
@@ -85,13 +86,7 @@ export function prose(text: string): Html {
 export function commands(lines: readonly string[]): Html {
   const tokensOf = (line: string): Html[] =>
     line.split(/( +)/).map((token) => (token.includes('-') ? html`<span>${token}</span>` : html`${token}`));
-  const each = lines
-    .flatMap((line) => line.split('\n'))
-    .map((line) =>
-      tokensOf(line)
-        .map(({ markup }) => markup)
-        .join(''),
-    );
+  const each = lines.flatMap((line) => line.split('\n')).map((line) => markupOf(tokensOf(line)));
   return new Html(`<pre><code>${each.join('\n')}</code></pre>`);
 }
 
@@ -137,25 +132,21 @@ export function favicon(verdict: Verdict): string {
   return `data:image/svg+xml,${encodeURIComponent(svg)}`;
 }
 
-const MINUTE = 60_000;
-const HOUR = 60 * MINUTE;
-const DAY = 24 * HOUR;
-
 /** Formats a duration, such as `2 h 5 min` or `3 days`. It is rounded down, as is usual for ages. */
 export function formatSpan(ms: number): string {
-  if (ms < MINUTE) return '< 1 min';
-  if (ms < HOUR) return `${Math.floor(ms / MINUTE)} min`;
-  const hours = Math.floor(ms / HOUR);
-  const minutes = Math.floor((ms % HOUR) / MINUTE);
-  if (ms < 10 * HOUR && minutes > 0) return `${hours} h ${minutes} min`;
-  if (ms < 2 * DAY) return `${hours} h`;
-  return `${Math.floor(ms / DAY)} days`;
+  if (ms < MINUTE_MS) return '< 1 min';
+  if (ms < HOUR_MS) return `${Math.floor(ms / MINUTE_MS)} min`;
+  const hours = Math.floor(ms / HOUR_MS);
+  const minutes = Math.floor((ms % HOUR_MS) / MINUTE_MS);
+  if (ms < 10 * HOUR_MS && minutes > 0) return `${hours} h ${minutes} min`;
+  if (ms < 2 * DAY_MS) return `${hours} h`;
+  return `${Math.floor(ms / DAY_MS)} days`;
 }
 
 /** Formats a relative time, such as `3 h ago` or `in 20 min`. */
 export function formatRelative(ms: number, nowMs: number): string {
   const age = nowMs - ms;
-  if (Math.abs(age) < MINUTE) return age < 0 ? 'in a moment' : 'just now';
+  if (Math.abs(age) < MINUTE_MS) return age < 0 ? 'in a moment' : 'just now';
   return age < 0 ? `in ${formatSpan(-age)}` : `${formatSpan(age)} ago`;
 }
 
