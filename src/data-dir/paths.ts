@@ -28,13 +28,8 @@ export async function findExisting(path: string): Promise<{ readonly path: strin
  * Checks the directories and each file of the database and the WAL, before root reads or moves them.
  * @throws WardenError `refused`
  */
-export async function refuseUntrustedDataLinks({
-  dataDir,
-  walDir,
-}: {
-  readonly dataDir: string;
-  readonly walDir: string | undefined;
-}): Promise<void> {
+export async function refuseUntrustedDataLinks(paths: { readonly dataDir: string; readonly walDir: string | undefined }): Promise<void> {
+  const { dataDir, walDir } = paths;
   if (!isRoot()) return;
   const member = findMemberDirectory(dataDir);
   for (const directory of [join(member, 'snap'), walDir ?? join(member, 'wal')]) {

@@ -120,13 +120,8 @@ function uncheckedBy(reports: readonly CheckReport[], view: ClusterView): string
 }
 
 /** A scheduled run lists the stores only if the advice depends on them. */
-async function assessRecoveries({
-  by,
-  cluster,
-  view,
-  stored,
-  context,
-}: Pick<CheckContext, 'by' | 'cluster' | 'view' | 'stored' | 'context'>): Promise<SuccessionState> {
+async function assessRecoveries(subject: Pick<CheckContext, 'by' | 'cluster' | 'view' | 'stored' | 'context'>): Promise<SuccessionState> {
+  const { by, cluster, view, stored, context } = subject;
   const withoutStores = by === 'operator' || view.strays.length > 0 ? undefined : await assessStored(cluster, view, undefined, context);
   // Only the backups show whether the cluster has regained its size before.
   if (withoutStores !== undefined && withoutStores.voters === undefined) return withoutStores;

@@ -63,14 +63,8 @@ export async function checkRunningMembers(options: RunningOptions): Promise<Runn
   return { ...evaluateRunningMembers(options.cluster, options.targets, found, options.ownIds), found, running };
 }
 
-export async function findRunningMembers({
-  cluster,
-  targets,
-  access,
-  authenticateTo,
-  hasOwnLoopback,
-  signal,
-}: RunningOptions): Promise<RunningMembers> {
+export async function findRunningMembers(options: RunningOptions): Promise<RunningMembers> {
+  const { cluster, targets, access, authenticateTo, hasOwnLoopback, signal } = options;
   const limits = { signal, timeoutMs: PROBE_TIMEOUT_MS };
   const urls = cluster.members.filter(({ name }) => targets.includes(name)).flatMap(({ peerUrls }) => peerUrls);
   const isTrusted = cluster.members.every(({ peerUrls }) => peerUrls.every((url) => authenticateTo?.includes(url) !== false));

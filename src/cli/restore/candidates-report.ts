@@ -8,7 +8,7 @@ import { command } from '../../util/quote.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { formatSurvivorArg, inspectDisk } from '../../restore/candidates/collect.ts';
 import { rankSources } from '../../restore/candidates/rank.ts';
-import type { DataSource, RankedSources } from '../../restore/candidates/types.ts';
+import type { DataSource, DiskLocation, RankedSources } from '../../restore/candidates/types.ts';
 import { memberLocation, type Step, stepJson } from '../../step.ts';
 import { stepsText } from '../output/steps.ts';
 import { table } from '../output/table.ts';
@@ -185,10 +185,7 @@ export function candidatesJson({ sources, best, why, unknown, backupPlan }: Repo
 }
 
 /** Implements `restore --from-data-dir DIR --preview`, which describes a local disk for a plan on another host. */
-export async function previewDisk(
-  disk: { readonly dataDir: string; readonly walDir: string | undefined },
-  signal: AbortSignal,
-): Promise<CommandResult> {
+export async function previewDisk(disk: DiskLocation, signal: AbortSignal): Promise<CommandResult> {
   await inspectMemberData(disk.dataDir, disk.walDir, signal); // This throws with the reason if the path is not a data directory.
   const found = await inspectDisk(disk, signal);
   const ranked = rankSources(found === undefined ? [] : [found]);

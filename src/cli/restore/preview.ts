@@ -209,13 +209,9 @@ function previewJson({ compared, newer, error, ...age }: Preview, command: Comma
   };
 }
 
-function comparedJson({
-  with: { refusal: _refusal, ...currentData },
-  groups,
-  restless: volatile,
-  counts,
-  part,
-}: NonNullable<Preview['compared']>): Record<string, unknown> {
+function comparedJson(compared: NonNullable<Preview['compared']>): Record<string, unknown> {
+  const { groups, restless: volatile, counts, part } = compared;
+  const { refusal: _refusal, ...currentData } = compared.with;
   return {
     with: currentData,
     complete: part === undefined,

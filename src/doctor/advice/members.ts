@@ -228,19 +228,13 @@ export const learnerSteps: Adviser = ({ subject }, facts) => {
     answer: '"was removed"',
     decision: true,
   };
-  return [
-    ...(isAllowed('promote')
-      ? [
-          {
-            title: `promote ${label} to voter`,
-            why: 'it has caught up, but does not count toward quorum',
-            commands: [warden('member', 'promote', argumentOf(member), ...noWaitFlags, ...withoutLock(facts))],
-            answer: `"${label} is a voter"`,
-          },
-        ]
-      : []),
-    ...(isAllowed('remove') ? [remove] : []),
-  ];
+  const promote = {
+    title: `promote ${label} to voter`,
+    why: 'it has caught up, but does not count toward quorum',
+    commands: [warden('member', 'promote', argumentOf(member), ...noWaitFlags, ...withoutLock(facts))],
+    answer: `"${label} is a voter"`,
+  };
+  return [...(isAllowed('promote') ? [promote] : []), ...(isAllowed('remove') ? [remove] : [])];
 };
 
 // Advice for an etcd under Docker, which the host may not reach, and which `recover` does not support.

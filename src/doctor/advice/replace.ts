@@ -140,6 +140,10 @@ export function podReplacement(member: PodToReplace, flags: readonly string[], w
     stray && prefixed(`${execInSidecar(unit, pod)} /bin/busybox`, setAsideClusterCommand(`${VOLUME_PATH}/data`, stray.clusterId));
   // Kubernetes would delete the PVC of a running pod later, at its next restart.
   const isPending = `[ "$(${kubectl('get', 'pod', pod, '-o', 'jsonpath={.status.phase}')})" = Pending ]`;
+  const lostVolumeNote = noteWith(
+    'if the pod stays Pending because its volume or node is permanently lost, delete its PVC first',
+    and(isPending, kubectl('delete', 'pvc', `data-${pod}`, '--wait=false')),
+  );
   return [
     {
       title: `replace ${pod}: it gets a new member ID, and resyncs from the other members`,
@@ -152,14 +156,7 @@ export function podReplacement(member: PodToReplace, flags: readonly string[], w
         inSidecar(unit, pod, warden('member', 'replace', pod, ...flags)),
       ],
       answer: `"${pod} was replaced"`,
-      notes: sidecar.volumes?.has(pod)
-        ? []
-        : [
-            noteWith(
-              'if the pod stays Pending because its volume or node is permanently lost, delete its PVC first',
-              and(isPending, kubectl('delete', 'pvc', `data-${pod}`, '--wait=false')),
-            ),
-          ],
+      notes: sidecar.volumes?.has(pod) ? [] : [lostVolumeNote],
     },
   ];
 }

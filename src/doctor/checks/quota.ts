@@ -80,12 +80,8 @@ const NO_CATALOG: Omit<Catalog, 'cluster'> = {
 };
 
 /** The daemon has its own samples of sizes and revisions. It lists the stores only during NOSPACE, when a backup matters. */
-export function loadQuotaCatalog({
-  by,
-  stored,
-  cluster,
-  view,
-}: Pick<CheckContext, 'by' | 'stored' | 'cluster' | 'view'>): Promise<Catalog> | undefined {
+export function loadQuotaCatalog(checkContext: Pick<CheckContext, 'by' | 'stored' | 'cluster' | 'view'>): Promise<Catalog> | undefined {
+  const { by, stored, cluster, view } = checkContext;
   if (by === 'schedule' && !view.alarms.some(({ type }) => type === 'NOSPACE'))
     return Promise.resolve({ cluster: cluster.name, ...NO_CATALOG });
   if (cluster.backup.stores.length === 0) return undefined;

@@ -244,12 +244,9 @@ function unreachablePeers({ unreachable }: LogHistory, names: Names): string[] {
   const labelsWith = (wanted: string): string =>
     [...unreachable].flatMap(([id, why]) => (why === wanted ? [names.label(id)] : [])).join(' and ');
   const [ended, silent] = [labelsWith('ended'), labelsWith('silent')];
+  const closedText = `the connections to ${ended} were closed or refused: etcd is not running there, was restarted, or expects TLS where this member uses none`;
   return [
-    ...(ended === ''
-      ? []
-      : [
-          `the connections to ${ended} were closed or refused: etcd is not running there, was restarted, or expects TLS where this member uses none`,
-        ]),
+    ...(ended === '' ? [] : [closedText]),
     ...(silent === '' ? [] : [`${silent} did not respond: hung, or cut off by a network partition`]),
   ];
 }

@@ -171,16 +171,13 @@ function corruptGates(view: ClusterView, target: Member, { evidence: { differing
   // Of several wrong members, one has to be replaced first. A new member gets its data from the leader.
   const isOutvoted = wrong.length * 2 <= view.voters;
   const isOneOfSeveral = differing?.includes(target.id) === true && isOutvoted && view.leader !== undefined && !wrong.includes(view.leader);
+  const corruptElsewhere = gate('corrupt-elsewhere', 'refused', `the data of ${suspects.join(', ')} may be corrupt`, {
+    hint: isOutvoted
+      ? `replace ${suspects[0]} instead: a new member could copy its data`
+      : 'a new member could copy that data, so restore the cluster: `etcd-warden doctor` prints the steps',
+  });
   return [
-    ...(suspects.length === 0 || isOneOfSeveral
-      ? []
-      : [
-          gate('corrupt-elsewhere', 'refused', `the data of ${suspects.join(', ')} may be corrupt`, {
-            hint: isOutvoted
-              ? `replace ${suspects[0]} instead: a new member could copy its data`
-              : 'a new member could copy that data, so restore the cluster: `etcd-warden doctor` prints the steps',
-          }),
-        ]),
+    ...(suspects.length === 0 || isOneOfSeveral ? [] : [corruptElsewhere]),
     ...(corrupt.includes(0n)
       ? [gate('corrupt-alarm', 'warned', 'the CORRUPT alarm names no member (etcd 3.4.23+ and 3.5.7+); the hashes show which one differs')]
       : []),

@@ -35,14 +35,8 @@ export interface RecordStoreOptions {
   readonly logger: Logger;
 }
 
-export function openRecordStore({
-  maintenanceClient,
-  keyPrefix,
-  stateDir,
-  cluster,
-  member,
-  logger,
-}: RecordStoreOptions): ReplaceRecordStore {
+export function openRecordStore(options: RecordStoreOptions): ReplaceRecordStore {
+  const { maintenanceClient, keyPrefix, stateDir, cluster, member, logger } = options;
   // There is one key per cluster, because only one member is replaced at a time, whether it is given by name or by ID.
   const key = ownKeyIn(keyPrefix, 'replace', cluster);
   const path = recordPathOf({ stateDir, cluster, member });

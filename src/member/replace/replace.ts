@@ -302,12 +302,9 @@ function alarmWarnings(state: ReplaceState, oldId: bigint | undefined, access: C
   const { alarms, members } = state.view;
   const gone = alarms.filter(({ memberId: id }) => id === oldId || !members.some((member) => member.id === id));
   const disarm = etcdctl({ ...access, endpoints: healthyEndpoints(state, access) }, 'alarm', 'disarm');
+  const corruptWarning = `warning: the CORRUPT alarm of the removed member is still active, so etcd rejects writes. All members now have the same hash. If you know that their data is correct: ${disarm}. If it is not, clients would read wrong data`;
   return [
-    ...(gone.some(({ type }) => type === 'CORRUPT')
-      ? [
-          `warning: the CORRUPT alarm of the removed member is still active, so etcd rejects writes. All members now have the same hash. If you know that their data is correct: ${disarm}. If it is not, clients would read wrong data`,
-        ]
-      : []),
+    ...(gone.some(({ type }) => type === 'CORRUPT') ? [corruptWarning] : []),
     ...(gone.some(({ type, memberId }) => type === 'NOSPACE' && memberId !== 0n)
       ? ['warning: the NOSPACE alarm of the removed member is still active: run `etcd-warden disarm`']
       : []),

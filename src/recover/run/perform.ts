@@ -70,12 +70,8 @@ export function withSaveCommand(
 }
 
 /** The caller closes the task. */
-export async function prepareRepair({
-  context,
-  member,
-  journal,
-  readings,
-}: HostRun): Promise<Replacement & { readonly warnings: readonly string[] }> {
+export async function prepareRepair(host: HostRun): Promise<Replacement & { readonly warnings: readonly string[] }> {
+  const { context, member, journal, readings } = host;
   const { request, task } = gathered(readings, 'replacement');
   const { quorum, memberResponses } = gathered(readings, 'situation');
   const sizes = (quorum?.view.members ?? []).map(({ status }) => status?.dbSize ?? 0);

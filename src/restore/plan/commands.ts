@@ -133,6 +133,8 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
     `--initial-advertise-peer-urls=${member.peerUrls.join(',')}`,
   );
   const directories = [target.dataDir, ...(target.walDir === undefined ? [] : [target.walDir])];
+  const oldMembersNote =
+    'etcdctl 3.4 leaves the members of the old cluster in the database, where etcd 3.6 finds them after an upgrade. A restore with etcd-warden removes them';
   return {
     possible: true,
     commands: [
@@ -150,11 +152,7 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
       ...(source.alarms.includes('NOSPACE')
         ? ['etcdutl keeps the NOSPACE alarm from the backup: once the cluster is up, run `etcdctl alarm disarm`']
         : []),
-      ...(minor === '3.4'
-        ? [
-            'etcdctl 3.4 leaves the members of the old cluster in the database, where etcd 3.6 finds them after an upgrade. A restore with etcd-warden removes them',
-          ]
-        : []),
+      ...(minor === '3.4' ? [oldMembersNote] : []),
       `if ${tool} was interrupted, rename the directories that it has created, and run it again`,
       noteWith(
         `to roll back, stop etcd on all members, run this on each host that has ${target.dataDir}, and start them:`,
@@ -248,6 +246,7 @@ export function prepareHosts(input: PlanInput): PlanStep[] {
   const isRancher = PLATFORM_TABLE[platform].rancher !== undefined;
   const dataDirs = [...new Set(targets.map(({ dataDir }) => dataDir))].join(', ');
   const readCheck = `${sourceCommand(input, ...readArgs(input))} > /dev/null`;
+  const keysNote = `first put these files into ${KEYS_DIR}, from the copies that you keep outside the cluster: ${keys.join(', ')}\n${command('mkdir', '-p', '-m', '700', KEYS_DIR)}`;
   return [
     step({
       name: 'prepare-hosts',
@@ -257,11 +256,7 @@ export function prepareHosts(input: PlanInput): PlanStep[] {
       commands: [thenReady(...(isRancher || certificates.length === 0 ? [] : [command('ls', ...certificates)]), readCheck)],
       answer: '"ready"',
       notes: [
-        ...(keys.length === 0
-          ? []
-          : [
-              `first put these files into ${KEYS_DIR}, from the copies that you keep outside the cluster: ${keys.join(', ')}\n${command('mkdir', '-p', '-m', '700', KEYS_DIR)}`,
-            ]),
+        ...(keys.length === 0 ? [] : [keysNote]),
         ...volumes.map((path) => `the store ${path} is a volume of the pod: mount or copy it to the same path on the host`),
         ...(isRancher
           ? []

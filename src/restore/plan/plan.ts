@@ -15,16 +15,7 @@ import type { LeftOut, PlanInput, PlannedRevisionBump, PlanParts, PlanStep, Plan
 
 export function planRestore(input: PlanInput): RestorePlan {
   const { source, cluster, platform } = input;
-  const { rancher } = PLATFORM_TABLE[platform];
-  const { members, steps, jobs } =
-    input.planPods !== undefined
-      ? input.planPods(input)
-      : rancher !== undefined
-        ? {
-            members: [],
-            steps: input.rancherNode?.managedBy === undefined ? rancherSteps(input, rancher) : managedSteps(input, rancher),
-          }
-        : planHosts(input);
+  const { members, steps, jobs } = planParts(input);
   const { stores, ...facts } = source;
   return {
     source: { ...facts, gapMs: gapMs(input), stores: stores.map(({ name, address, local }) => ({ name, address, local })) },
@@ -45,7 +36,11 @@ export function planRestore(input: PlanInput): RestorePlan {
   };
 }
 
-function planHosts(input: PlanInput): PlanParts {
+function planParts(input: PlanInput): PlanParts {
+  if (input.planPods !== undefined) return input.planPods(input);
+  const { rancher } = PLATFORM_TABLE[input.platform];
+  const stepsOnRancher = input.rancherNode?.managedBy === undefined ? rancherSteps : managedSteps;
+  if (rancher !== undefined) return { members: [], steps: stepsOnRancher(input, rancher) };
   const members = memberPlans(input);
   return { members, steps: withOldMembers(memberSteps(input, members), input, members) };
 }
@@ -179,24 +174,14 @@ function neededFiles({ platform, source }: PlanInput): RestorePlan['notInSnapsho
   const workloads = { what: 'volumes, and other data that workloads keep outside etcd', where: 'in their own backups' };
   const { files, rancher } = PLATFORM_TABLE[platform];
   if (rancher !== undefined) return [...files, workloads];
-  return [
-    ...files,
-    ...(source.kubernetes === false
-      ? []
-      : [
-          {
-            what: 'the Kubernetes CAs and service account keys: with different ones, the cluster rejects all nodes and tokens',
-            where: '/etc/kubernetes/pki',
-          },
-          ...(source.apiServer?.keys === undefined
-            ? [
-                {
-                  what: "the API server's encryption provider configuration: without its keys, encrypted Secrets cannot be read",
-                  where: "the path in kube-apiserver's --encryption-provider-config flag",
-                },
-              ]
-            : []),
-          workloads,
-        ]),
-  ];
+  if (source.kubernetes === false) return files;
+  const pki = {
+    what: 'the Kubernetes CAs and service account keys: with different ones, the cluster rejects all nodes and tokens',
+    where: '/etc/kubernetes/pki',
+  };
+  const encryption = {
+    what: "the API server's encryption provider configuration: without its keys, encrypted Secrets cannot be read",
+    where: "the path in kube-apiserver's --encryption-provider-config flag",
+  };
+  return [...files, pki, ...(source.apiServer?.keys === undefined ? [encryption] : []), workloads];
 }

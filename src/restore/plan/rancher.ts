@@ -29,6 +29,10 @@ export function rancherSteps(input: PlanInput, rancher: Rancher): PlanStep[] {
   const splitRoles = input.rancherNode?.splitRoles === true;
   const db = `${server}/db`;
   const file = exportedFile(input);
+  const otherHostNote = noteWith(
+    'if the first server is a different host, run this command on this host instead:',
+    pipe(exportCommand(input, '-'), receiveOn(firstHost(input), file)),
+  );
   return [
     step({
       name: 'export',
@@ -40,14 +44,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher): PlanStep[] {
         `if ${platform} is not found, add its directory to PATH on every server: /usr/local/bin or ${platform === 'rke2' ? '/opt/rke2/bin' : '/opt/bin'}`,
         `do not use this plan if Rancher provisioned the cluster, that is, if the servers have ${config}.d/50-rancher.yaml. Create the plan on one of them instead`,
         `the first server is the one that ran etcd and has no \`server:\` in ${config}`,
-        ...(needsCopyToHosts(input)
-          ? [
-              noteWith(
-                'if the first server is a different host, run this command on this host instead:',
-                pipe(exportCommand(input, '-'), receiveOn(firstHost(input), file)),
-              ),
-            ]
-          : []),
+        ...(needsCopyToHosts(input) ? [otherHostNote] : []),
         'the file is not encrypted and contains every secret in the cluster',
       ],
     }),

@@ -110,18 +110,15 @@ function stopClients(input: PlanInput): PlanStep {
   } as const;
   if (!hasApiServers(input)) return step({ ...common, title: 'stop everything that writes to this cluster', where: WHERE_PHRASES.clients });
   const certain = platform === 'kubeadm' || source.kubernetes === true;
+  const otherSetupNote =
+    'these commands are for kubeadm; on other setups, stop kube-apiserver, kube-controller-manager and kube-scheduler as you normally would';
   return step({
     ...common,
     title: certain ? 'stop the API servers' : 'stop the clients (for Kubernetes, the API servers)',
     where: API_SERVERS,
     commands: killPods(CONTROL_PLANE),
     answer: PODS_GONE,
-    notes:
-      platform === 'kubeadm'
-        ? []
-        : [
-            'these commands are for kubeadm; on other setups, stop kube-apiserver, kube-controller-manager and kube-scheduler as you normally would',
-          ],
+    notes: platform === 'kubeadm' ? [] : [otherSetupNote],
   });
 }
 

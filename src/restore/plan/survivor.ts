@@ -168,6 +168,7 @@ function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, st
     ...onto,
     ...(etcd === undefined ? [] : ['--etcd', etcd]),
   ];
+  const withoutEtcdNote = `if you cannot get an etcd binary, replace --etcd and its path with --accept-missing-writes. The latest writes may then be lost${lost}`;
   return step({
     name: 'save',
     title: `save all data from ${memberText(name)} to a file`,
@@ -177,11 +178,7 @@ function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, st
     answer: `"saved ${dataDir} ..."`,
     notes: [
       'the file is not encrypted and contains every secret in the cluster',
-      ...(noEtcd === undefined
-        ? []
-        : [
-            `if you cannot get an etcd binary, replace --etcd and its path with --accept-missing-writes. The latest writes may then be lost${lost}`,
-          ]),
+      ...(noEtcd === undefined ? [] : [withoutEtcdNote]),
       ...(etcdOrigin === undefined ? [] : [`the etcd binary is taken from ${etcdOrigin}`]),
     ],
   });

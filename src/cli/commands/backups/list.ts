@@ -40,13 +40,10 @@ export async function describeMissingBackups(cluster: string, stores: readonly S
   const locations = listed.map(({ location }) => location);
   const clusters = all.filter((name) => name !== cluster && !Object.hasOwn(config.clusters, name));
   const [other] = clusters;
-  const hints =
-    other === undefined
-      ? []
-      : [
-          `hint: there are backups of ${clusters.join(', ')}. If it is the same cluster, give it this name in the configuration. To see them, run: ${listCommandOf(config, listed[0]!.name, other)}`,
-        ];
-  return [`no backups of ${clusterText(cluster)} in ${locations.join(', ')}`, ...hints];
+  const absence = `no backups of ${clusterText(cluster)} in ${locations.join(', ')}`;
+  if (other === undefined) return [absence];
+  const hint = `hint: there are backups of ${clusters.join(', ')}. If it is the same cluster, give it this name in the configuration. To see them, run: ${listCommandOf(config, listed[0]!.name, other)}`;
+  return [absence, hint];
 }
 
 function usesKubectl(options: ParsedFlags<typeof LIST_FLAGS>): boolean {

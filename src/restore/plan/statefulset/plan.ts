@@ -228,6 +228,8 @@ function execArgs({ warden }: StatefulSetInput, target: string): string[] {
 
 function readBackup({ warden, secret }: StatefulSetInput, job: Job, kubectl: (...args: readonly string[]) => string): PlanStep {
   const name = nameOfJob(job);
+  const credentialsNote =
+    "the Jobs do not get the credentials in this shell's environment or profile. If the store needs keys, put them in a Secret, and plan again with --credentials SECRET";
   return step({
     name: 'read-backup',
     title: 'check that a Job can read the backup',
@@ -236,11 +238,7 @@ function readBackup({ warden, secret }: StatefulSetInput, job: Job, kubectl: (..
     commands: [...createCommands(new Map([['', job]]), undefined), waitCommand([name], kubectl, [kubectl('logs', name)])],
     answer: '"condition met"',
     notes: [
-      ...(warden === undefined && secret === undefined
-        ? [
-            "the Jobs do not get the credentials in this shell's environment or profile. If the store needs keys, put them in a Secret, and plan again with --credentials SECRET",
-          ]
-        : []),
+      ...(warden === undefined && secret === undefined ? [credentialsNote] : []),
       `if the Job does not start, its events show why:\n${kubectl('describe', 'job,pod', '-l', `${JOB_LABEL}=${textOf(job.metadata?.labels?.[JOB_LABEL])}`)}`,
     ],
   });
