@@ -9,7 +9,7 @@ import { listPods, waitUntil } from './pods.ts';
 import type { Session } from './session.ts';
 import { nameOf } from '../../platform/statefulset/kubectl.ts';
 
-const POLL_MS = 1_000;
+const START_POLL_MS = 1_000;
 /** A new pod can exit until DNS has its name. The kubelet makes this many attempts within about 15 seconds. */
 const MAX_EXITS = 3;
 /** A chart may delay the first readiness probe by a minute. */
@@ -92,7 +92,7 @@ async function watchForFailure(session: Session, members: readonly PodMember[]):
       if (!reported.has(message)) progress({ step: 'check', message, finished: true });
       reported.add(message);
     }
-    await wait(POLL_MS, signal);
+    await wait(START_POLL_MS, signal);
   }
 }
 
