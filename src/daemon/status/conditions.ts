@@ -1,7 +1,7 @@
 /** Selects the problems that the daemon notifies and exports as metrics, and those that it could not check. */
 import { uncheckedOf } from '../../backup/advisory.ts';
 import type { Config } from '../../config/types.ts';
-import { isLeftToDoctor } from '../../doctor/assessment/monitored.ts';
+import { isLeftToDoctor } from '../../doctor/assessment/assess.ts';
 import { uncheckedCodesOf } from '../../doctor/assessment/unchecked.ts';
 import { DEAD_VOTER_CODES, missingVotersOf } from '../../doctor/members/presence.ts';
 import type { Finding } from '../../doctor/types.ts';

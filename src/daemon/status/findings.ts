@@ -1,8 +1,7 @@
 /** Assesses a cluster from the daemon's in-memory state, and adds next steps to the findings. */
 import type { Config } from '../../config/types.ts';
-import { assessCluster, type Assessment } from '../../doctor/assessment/assess.ts';
+import { assessCluster, maintenanceFindings, type Assessment } from '../../doctor/assessment/assess.ts';
 import type { MonitoringFacts } from '../../doctor/assessment/facts.ts';
-import { maintenanceFindings } from '../../doctor/assessment/monitored.ts';
 import { evaluateAttempts } from '../../doctor/backups/evaluate.ts';
 import { allEndpointsDead, evaluateDeadVoters } from '../../doctor/members/presence.ts';
 import type { Finding } from '../../doctor/types.ts';

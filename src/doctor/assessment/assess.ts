@@ -7,23 +7,24 @@ import { knownQuorum, QUORUM_UNKNOWN } from '../../etcd/cluster/cluster-view.ts'
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { CERTIFICATE_FAULT_CODES, isCertificateFault } from '../../telemetry/findings/certificates.ts';
-import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import { codesWhere, FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { RECOVERY_FINDINGS } from '../../telemetry/findings/members.ts';
+import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
 import { command } from '../../util/quote.ts';
 import { evaluateRejections } from '../backups/evaluate.ts';
-import type { BackupFacts } from '../backups/facts.ts';
+import { failureText, type BackupFacts } from '../backups/facts.ts';
 import type { HostReport } from '../host/examine.ts';
 import { deferToCauses, withHost } from '../host/symptoms.ts';
 import { evaluateMembers, REPLICATION_FAULT_CODES } from '../members/evaluate.ts';
+import { DEAD_VOTER_CODES } from '../members/presence.ts';
 import { deferToSuccession } from '../members/succession.ts';
-import { evaluateQuota, warningFinding } from '../quota/evaluate.ts';
+import { DISK_CODES, diskFindings, evaluateQuota, warningFinding } from '../quota/evaluate.ts';
 import type { QuotaFacts } from '../quota/types.ts';
 import type { CheckContext, CheckReport, Finding } from '../types.ts';
-import { alarmFinding, probedAlarm } from './alarms.ts';
-import { assessBackups } from './backups.ts';
-import type { ClusterFacts } from './facts.ts';
-import { monitoredFindings, withDoctorRun } from './monitored.ts';
-import { isOutage } from './outage.ts';
+import { alarmFinding, monitoredAlarms, probedAlarm } from './alarms.ts';
+import { assessBackups, evaluateLag } from './backups.ts';
+import type { ClusterFacts, MaintenanceFacts, MonitoringFacts } from './facts.ts';
+import { isOutage, monitoredOutage } from './outage.ts';
 
 export interface Assessment {
   /** Causes on this host and rival clusters come first. Any other cause precedes its symptoms. */
@@ -191,4 +192,82 @@ function memberFaults({ members }: ClusterView, unhealthy: readonly string[]): F
 
 function faultOf({ code, measured }: Finding): Fault {
   return { codes: [code], otherwise: measured };
+}
+
+// Assesses what a daemon has observed over time, and merges it with the daemon's last doctor run.
+
+const LEFT_TO_DOCTOR: ReadonlySet<string> = new Set(
+  codesWhere(({ foundBy }) => foundBy === 'doctor' || foundBy === 'probe-then-doctor' || foundBy === 'maintenance-or-doctor'),
+);
+
+/** Whether a daemon depends on its doctor runs to find this problem. */
+export function isLeftToDoctor(code: string): boolean {
+  return LEFT_TO_DOCTOR.has(code);
+}
+
+function monitoredFindings(monitoring: MonitoringFacts, view: ClusterView | undefined, nowMs: number): Finding[] {
+  const { mode, maintenance, recording } = monitoring;
+  return [
+    ...monitoredOutage(monitoring),
+    ...monitoredAlarms(maintenance),
+    ...memberFindings(view, mode),
+    ...evaluateLag(recording, nowMs),
+    ...maintenanceFindings(maintenance),
+  ];
+}
+
+/** Adds what only a doctor run finds. Where the daemon has newer facts, the doctor run contributes only its remedy. */
+function withDoctorRun(
+  current: readonly Finding[],
+  { mode, maintenance, doctorFindings }: MonitoringFacts,
+  view: ClusterView | undefined,
+): Finding[] {
+  function hasNewerFacts({ code }: Finding): boolean {
+    const { foundBy } = FINDINGS[code].behavior;
+    // Until a probe succeeds, the daemon keeps the foreign member that the doctor run has seen.
+    if (code === 'foreign-member') return view !== undefined;
+    if (!isLeftToDoctor(code)) return true;
+    if (foundBy === 'maintenance-or-doctor') return maintenance.quotaWarnings !== undefined;
+    if (view === undefined) return false;
+    if (code === 'endpoint-silent') return view.silent.length === 0 || current.some((each) => each.code === code);
+    if (DEAD_VOTER_CODES.has(code) && current.some((each) => DEAD_VOTER_CODES.has(each.code))) return true;
+    return mode === 'immediate' && foundBy === 'probe-then-doctor';
+  }
+  const updated = current.map((finding) => withRemedyOf(doctorFindings, finding));
+  const remembered = doctorFindings.filter((finding) => !hasNewerFacts(finding));
+  const warnings = maintenance.quotaWarnings?.map(warningFinding) ?? [];
+  // The assessment puts the causes first.
+  return [...updated, ...warnings, ...remembered].filter(({ role }) => role !== 'cause');
+}
+
+function withRemedyOf(doctorFindings: readonly Finding[], finding: Finding): Finding {
+  // The doctor run may have met a different cause.
+  if (finding.code === 'cluster-unreachable' || finding.code === 'endpoint-silent') return finding;
+  const same = doctorFindings.find(
+    ({ code, subject }) => code === finding.code && (subject === finding.subject || finding.subject === undefined),
+  );
+  return same === undefined ? finding : { ...same, measured: finding.measured };
+}
+
+function memberFindings(view: ClusterView | undefined, mode: MonitoringFacts['mode']): Finding[] {
+  if (view === undefined) return [];
+  function isReported({ code }: Finding): boolean {
+    const { foundBy } = FINDINGS[code].behavior;
+    return foundBy === 'probe' || (mode === 'immediate' && foundBy === 'probe-then-doctor');
+  }
+  return evaluateMembers(view).filter(isReported);
+}
+
+export function maintenanceFindings({ enabled, last, error }: MaintenanceFacts): Finding[] {
+  if (!enabled) return [];
+  const refusal = last?.refusals.find(({ rule }) => !EXPECTED_REFUSALS.has(rule) && !(rule in DISK_CODES));
+  return [
+    ...diskFindings(last?.refusals ?? []),
+    ...(error === undefined
+      ? []
+      : [{ code: 'maintenance-failed' as const, measured: `the last maintenance round failed: ${failureText(error)}` }]),
+    ...(refusal === undefined
+      ? []
+      : [{ code: 'maintenance-refused' as const, measured: `a safety rule blocks maintenance: ${refusal.message} (${refusal.rule})` }]),
+  ];
 }
