@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
-import { listOwnTimers } from '../platform/own-timers.ts';
+import { listOwnTimers } from '../platform/instances/unit-files.ts';
 import { exists } from './files.ts';
 
 export const DAEMON_UNIT = 'etcd-warden.service';

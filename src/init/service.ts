@@ -6,7 +6,7 @@ import { credentialStorePath } from '../config/load/secret.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { refused, type WardenError } from '../errors.ts';
 import { keysCredentialOf } from '../platform/encryption-config.ts';
-import { listOwnTimers } from '../platform/own-timers.ts';
+import { listOwnTimers } from '../platform/instances/unit-files.ts';
 import { isHiddenFromService, isTemporary } from '../platform/sandbox.ts';
 import { runHostCommand } from '../platform/start/tools.ts';
 import { hasSelinux } from '../disk/selinux-label.ts';

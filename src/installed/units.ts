@@ -1,8 +1,7 @@
 /** Finds the installed systemd services that work with a configuration file. */
 import { type EnabledUnit, listEnabledServices, listEnabledUnitsFor, listServices } from '../init/installed-service.ts';
 import { readUnitEnvironment, type UnitEnvironment } from '../init/unit-environment.ts';
-import { readUnitFiles } from '../platform/instances/unit-files.ts';
-import { configFileOf } from '../platform/own-timers.ts';
+import { configFileOf, readUnitFiles } from '../platform/instances/unit-files.ts';
 import { type Properties, showUnits } from '../platform/start/tools.ts';
 
 export interface InstalledUnit {
