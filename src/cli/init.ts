@@ -219,8 +219,6 @@ async function showLoss(invocation: Invocation, { config, draft }: InitPlan): Pr
   return showLossOfFlag({ ...invocation, context }, config.clusters[draft.cluster]!);
 }
 
-// The output of `init --record`.
-
 const SETUP_FLAGS = ['to', 'encrypt', 'acceptCluster'];
 
 async function initRecord(flags: Flags, signal: AbortSignal): Promise<CommandResult> {

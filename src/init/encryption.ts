@@ -40,8 +40,6 @@ export async function addEncryption(draft: Draft, recipients: readonly string[])
   return kept === undefined ? 'generated' : 'kept';
 }
 
-// Compares the key of this host with the encrypted backups that the stores already have.
-
 /**
  * A kept or given identity that differs only gets a warning, because it may be a rotation.
  * @returns that warning

@@ -148,8 +148,6 @@ function startLineOf(mountPoints: ReadonlySet<string>, seconds: number): string[
   return paths.length === 0 ? [] : [`ExecStart=-${start.join(' ')}`];
 }
 
-// Chooses what to mount into the service for host files in the directories that its sandbox hides.
-
 /** The paths to mount, by the directory that holds them. Most directories are mounted themselves. */
 type HostFileMounts = ReadonlyMap<string, readonly string[]>;
 

@@ -47,8 +47,6 @@ export interface Replacement {
   readonly original: readonly MemberAddresses[];
 }
 
-// Decides which cluster a restore replaces. Pure.
-//
 // For example, the backup lists only m1, and m2 and m3 have joined since. A restore of m1 alone leaves them a quorum, so two
 // clusters accept writes. A plan therefore restores all three if the cluster runs, and otherwise keeps m2 and m3 stopped.
 

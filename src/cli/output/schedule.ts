@@ -58,8 +58,7 @@ function timeAtOffset(ms: number, offsetMinutes: number): string {
   return `${new Date(ms + offsetMinutes * 60_000).toISOString().slice(0, 19)}${offsetMinutes < 0 ? '-' : '+'}${offset}`;
 }
 
-// Computes when a maintenance or proof window opens next. Users often write it in the host's zone, which does not apply.
-
+/** Users often write a window in the host's zone, which does not apply. */
 export interface NextWindow {
   readonly cron: string;
   readonly timeZone: string;

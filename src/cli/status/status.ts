@@ -100,8 +100,6 @@ function unreadableText(error: Error): string {
     : 'the stores have no backup';
 }
 
-// Summarizes the status of one cluster, for the overview of all clusters.
-
 /** The state is that of the worst thing that the details show, and the line names all of them. */
 export function statusSummaryOf(report: StatusReport): ClusterSummary {
   const { advised } = report.advice;

@@ -172,8 +172,6 @@ export function goBackCommandOf(source: readonly string[], { host, warden }: Adv
   return { commands: [warden('restore', ...source, '--plan')], answer: ANSWER };
 }
 
-// Advice for starting or restarting etcd on a member.
-
 export function startOrRestart(label: string, setup: MemberSetup | undefined, mayHang: boolean): Pick<Step, 'title' | 'commands'> {
   if (!mayHang) return { title: `start member ${label}`, commands: startCommands(setup) };
   return { title: `restart member ${label} if its host is up and no defragmentation is blocking it`, commands: restartCommands(setup) };

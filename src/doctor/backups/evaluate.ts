@@ -338,8 +338,6 @@ export function evaluateEncryptionKeys(
   ];
 }
 
-// Reports what the stores have lost.
-
 function evaluateLosses(inventory: StoresInventory | undefined): Finding[] {
   if (inventory === undefined) return [];
   const { damagedNewest, changeLogBreak, losses = [], verification } = inventory;

@@ -160,8 +160,6 @@ function etcdServersOf(used: Pick<ApiServer, 'settings'>): string[] {
   return [...(settingOf(used, 'etcd-servers') ?? '').split(','), ...overrides].filter((url) => url !== '');
 }
 
-// Lists the files that the flags of a cluster's etcd and API server name on this host.
-
 export interface FlagFile {
   readonly component: 'etcd' | 'kube-apiserver';
   readonly flag: string;

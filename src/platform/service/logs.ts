@@ -72,8 +72,6 @@ async function readTail(path: string, signal: AbortSignal): Promise<LogTail | un
   return tail;
 }
 
-// Reads the log that the kubelet keeps for a static pod.
-
 const LOG_BYTES = 256 * 1024;
 
 export interface LogTail {

@@ -79,8 +79,6 @@ export function hasOldDataAside({ name, moved }: PodFacts, { oldData }: PastPodR
   return moved.some((path) => oldData[name]?.includes(path));
 }
 
-// The order of the steps in a StatefulSet.
-
 /** While the pods have to stay stopped, every run repeats these steps, because anyone may have started them since. */
 export const STOP_STEPS: readonly PodStopName[] = ['pause-gitops', 'keep-claims', 'stop-etcd'];
 export const RELEASE_ORDER: readonly PodUndoStepName[] = ['undo-resume-gitops'];

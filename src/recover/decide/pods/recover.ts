@@ -165,8 +165,6 @@ function decideRebuild(
   };
 }
 
-// Decides `recover --statefulset --undo`.
-
 export function decideSetUndo({ command, set, journal: run, pods, surroundings, written }: SetFacts): SetGather | Refusal | SetPlan {
   if (run === undefined)
     return new Refusal(
