@@ -139,12 +139,8 @@ async function putEverywhere(
   body: Buffer,
   { signal, timeoutMs = SLOW_STORE_TIMEOUT_MS }: FactContext,
 ): Promise<readonly FactOutcome[]> {
-  const results = await queryStores(
-    stores,
-    signal,
-    (store, writing) => store.put(key, body, { signal: writing }),
-    (sinceMs) => sinceMs + timeoutMs,
-  );
+  const put = (store: Store, writing: AbortSignal): ReturnType<Store['put']> => store.put(key, body, { signal: writing });
+  const results = await queryStores(stores, signal, put, (sinceMs) => sinceMs + timeoutMs);
   const outcomes = stores.map((store): FactOutcome => {
     const result = results.get(store) ?? slowStoreError(store, timeoutMs);
     if (result instanceof Error) return { store: store.name, error: result };

@@ -182,13 +182,8 @@ export function checkApi(api: Config['api']): void {
   if ((api.certFile === undefined) !== (api.keyFile === undefined))
     throw new WardenError('config-invalid', 'api.certFile and api.keyFile must be set together; set both or neither');
   if (!isLoopback(api.listen) && api.certFile === undefined) {
-    throw new WardenError(
-      'config-invalid',
-      `api.listen: ${host === '' ? 'the wildcard address' : host} is exposed to the network, which requires TLS`,
-      {
-        hint: 'set api.certFile and api.keyFile, or listen on 127.0.0.1',
-      },
-    );
+    const message = `api.listen: ${host === '' ? 'the wildcard address' : host} is exposed to the network, which requires TLS`;
+    throw new WardenError('config-invalid', message, { hint: 'set api.certFile and api.keyFile, or listen on 127.0.0.1' });
   }
 }
 

@@ -100,13 +100,8 @@ async function openCopy({ id, cluster, manifest }: Backup, store: Store, options
   const archive = await openObject(store, key, options, manifest.stored.bytes);
   if (archive.size === manifest.plain.bytes) return archive;
   await archive.close();
-  throw new WardenError(
-    'verification-failed',
-    `${key} has ${archive.size} uncompressed bytes, but its manifest records ${manifest.plain.bytes}`,
-    {
-      hint: verifyHint(id),
-    },
-  );
+  const message = `${key} has ${archive.size} uncompressed bytes, but its manifest records ${manifest.plain.bytes}`;
+  throw new WardenError('verification-failed', message, { hint: verifyHint(id) });
 }
 
 /** Verified copies come first, and local ones before remote ones. Copies with a failed check are the last resort. */

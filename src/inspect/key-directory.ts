@@ -86,13 +86,8 @@ async function checkRevision({ backup, name, file }: OpenedSnapshot, signal: Abo
   if (backup === undefined) return;
   const { revision } = await readHead(await openBolt(file, signal), signal);
   if (String(revision) === backup.manifest.revision) return;
-  throw new WardenError(
-    'verification-failed',
-    `${name} ends at revision ${revision}, but its manifest records ${backup.manifest.revision}`,
-    {
-      hint: verifyHint(name),
-    },
-  );
+  const message = `${name} ends at revision ${revision}, but its manifest records ${backup.manifest.revision}`;
+  throw new WardenError('verification-failed', message, { hint: verifyHint(name) });
 }
 
 // Finds keys in a snapshot that has no key index. Each query builds a temporary index of the requested keys in one

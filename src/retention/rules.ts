@@ -184,11 +184,8 @@ interface CalendarNames {
 
 /** @throws RangeError for an unknown time zone, which configuration validation rejects earlier */
 export function calendarNames(timeMs: number, timeZone: string): CalendarNames {
-  const parts = Object.fromEntries(
-    formatterOf(timeZone)
-      .formatToParts(timeMs)
-      .map(({ type, value }) => [type, value]),
-  );
+  const formatted = formatterOf(timeZone).formatToParts(timeMs);
+  const parts = Object.fromEntries(formatted.map(({ type, value }) => [type, value]));
   const { year, month, day, hour, timeZoneName } = parts as Record<'year' | 'month' | 'day' | 'hour' | 'timeZoneName', string>;
   const date = `${year}-${month}-${day}`;
   return {

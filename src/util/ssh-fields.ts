@@ -10,12 +10,8 @@ export const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
 
 /** Encodes each value with a length prefix. */
 export function sshStrings(...contents: readonly (string | Buffer)[]): Buffer {
-  return Buffer.concat(
-    contents.flatMap((content) => {
-      const bytes = Buffer.from(content as string);
-      return [sshNumber(bytes.length), bytes];
-    }),
-  );
+  const fields = contents.map((content) => Buffer.from(content as string));
+  return Buffer.concat(fields.flatMap((bytes) => [sshNumber(bytes.length), bytes]));
 }
 
 export function sshNumber(value: number): Buffer {

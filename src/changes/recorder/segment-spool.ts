@@ -128,11 +128,8 @@ export class SegmentSpool {
     const { localSegment, leaseEntries } = this.#open;
     this.#options.leases.track(leases, leaseEntries);
     this.#taken = last;
-    const full = localSegment.append(
-      [...this.#linked(), ...this.#extra.splice(0), ...leaseEntries.drain(), ...entries],
-      last,
-      now().getTime(),
-    );
+    const appended = [...this.#linked(), ...this.#extra.splice(0), ...leaseEntries.drain(), ...entries];
+    const full = localSegment.append(appended, last, now().getTime());
     if (localSegment.bytes >= sizeBytes) this.#rotate();
     this.#warn();
     return full;

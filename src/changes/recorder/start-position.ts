@@ -60,12 +60,8 @@ export async function readBackups(
   observed: RunningCluster,
   { config, gate, signal }: { readonly config: Config; readonly gate: RecorderGate; readonly signal: AbortSignal },
 ): Promise<KnownBackups> {
-  const catalog = await readTrustedCatalog(
-    stores,
-    cluster,
-    { config, signal },
-    { cache: catalogCache(config), timeoutMs: SLOW_STORE_TIMEOUT_MS },
-  );
+  const options = { cache: catalogCache(config), timeoutMs: SLOW_STORE_TIMEOUT_MS };
+  const catalog = await readTrustedCatalog(stores, cluster, { config, signal }, options);
   await gate.update(catalog, stores);
   if (catalog.unreachable.length === stores.length) return { generation: undefined, backup: undefined };
   const identified = await identifyOwner(catalog, liveClusterOf(observed, signal));

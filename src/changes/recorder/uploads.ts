@@ -239,11 +239,8 @@ export class Uploads {
 
   /** Uploads all queued segments, oldest first. A slow store does not delay the others. Never rejects. */
   async send(): Promise<void> {
-    await Promise.all(
-      this.#options.stores.map((store) => {
-        return getOrCreate(this.#sending, store, () => this.#sendTo(store).finally(() => this.#sending.delete(store)));
-      }),
-    );
+    const start = (store: Store): Promise<void> => this.#sendTo(store).finally(() => this.#sending.delete(store));
+    await Promise.all(this.#options.stores.map((store) => getOrCreate(this.#sending, store, () => start(store))));
   }
 
   async #sendTo(store: Store): Promise<void> {

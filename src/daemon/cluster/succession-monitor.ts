@@ -36,12 +36,8 @@ export const assessWithClient: Assess = async (cluster, view, options, signal) =
     import('../../etcd/client/access.ts'),
   ]);
   const { keyPrefix, coordinate } = cluster;
-  const state = await assessSuccession(
-    accessOf(cluster),
-    view,
-    { ...options, keyPrefix, contactMs: CONTACT_TIMEOUT_MS },
-    { signal, now: () => new Date() },
-  );
+  const settings = { ...options, keyPrefix, contactMs: CONTACT_TIMEOUT_MS };
+  const state = await assessSuccession(accessOf(cluster), view, settings, { signal, now: () => new Date() });
   // Without coordination, the daemon writes no keys. A write that fails is repeated after the next probe.
   if (coordinate) void informSides(accessOf(cluster), state, { keyPrefix, signal }).catch(() => undefined);
   return state;

@@ -247,14 +247,8 @@ export class MemberClient {
       const { leader } = await this.status(signal);
       if (leader === memberId) return;
       const leaderText = leader === 0n ? 'has no leader' : `reports ${hex(leader)} as the leader`;
-      throw new WardenError(
-        'timeout',
-        `${this.endpoint} ${leaderText} and did not transfer leadership to ${hex(memberId)}: ${error.message}`,
-        {
-          hint: 'check whether the target member is overloaded or partitioned',
-          cause: error,
-        },
-      );
+      const message = `${this.endpoint} ${leaderText} and did not transfer leadership to ${hex(memberId)}: ${error.message}`;
+      throw new WardenError('timeout', message, { hint: 'check whether the target member is overloaded or partitioned', cause: error });
     }
   }
 

@@ -249,13 +249,10 @@ export class EndpointLink {
 }
 
 export function strayError(name: string, { endpoint, clusterId }: Identity, expected: bigint): WardenError {
-  return new WardenError(
-    'cluster-ids-disagree',
-    `${endpoint} belongs to cluster ${hex(clusterId)}, but ${name} is cluster ${hex(expected)}`,
-    {
-      hint: `${OTHER_CLUSTER_HINT}. Or rejoin that member with \`etcd-warden member replace\``,
-    },
-  );
+  const message = `${endpoint} belongs to cluster ${hex(clusterId)}, but ${name} is cluster ${hex(expected)}`;
+  return new WardenError('cluster-ids-disagree', message, {
+    hint: `${OTHER_CLUSTER_HINT}. Or rejoin that member with \`etcd-warden member replace\``,
+  });
 }
 
 const CONNECTION_FAILURE_CODES = new Set<WardenError['code']>(['unreachable', 'timeout', 'tls-failed']);

@@ -87,13 +87,8 @@ export class TlsMaterial {
   #read(): SecureContext {
     const { caFile, certFile, keyFile } = this.#access;
     if ((certFile === undefined) !== (keyFile === undefined)) {
-      throw new WardenError(
-        'config-invalid',
-        `the TLS configuration has ${certFile === undefined ? 'a key but no certificate' : 'a certificate but no key'}`,
-        {
-          hint: 'a client certificate needs both certFile and keyFile',
-        },
-      );
+      const message = `the TLS configuration has ${certFile === undefined ? 'a key but no certificate' : 'a certificate but no key'}`;
+      throw new WardenError('config-invalid', message, { hint: 'a client certificate needs both certFile and keyFile' });
     }
     const ca = read('CA', caFile, readCertificates);
     const cert = read('certificate', certFile, readText);

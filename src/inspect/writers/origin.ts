@@ -112,11 +112,8 @@ export function mergeByKind<Each extends Row>(rows: readonly Each[], sizeOf: (ro
 /** Like {@link mergeByKind}, with one row per known writer. */
 export function mergeByWriter<Each extends Row>(rows: readonly Each[], sizeOf: (row: Each) => number): Merged<Each>[] {
   const writerOf = ({ origin }: Row): string | undefined => (origin?.kind === undefined ? undefined : origin.writer);
-  return merge(
-    rows.filter((row) => writerOf(row) !== undefined),
-    sizeOf,
-    writerOf,
-  );
+  const attributed = rows.filter((row) => writerOf(row) !== undefined);
+  return merge(attributed, sizeOf, writerOf);
 }
 
 function merge<Each extends Row>(rows: readonly Each[], sizeOf: (row: Each) => number, groupOf: (row: Each) => unknown): Merged<Each>[] {

@@ -66,13 +66,10 @@ function disagreement({ state, members }: View): RuleCheck {
     return checkOf('members-disagree', 'unchecked', 'no backups were read, so it is unknown whether the members have the same data');
   if (state.disagreement === undefined) return passedCheck('members-disagree', 'no proof found members with different data');
   const names = state.disagreement.members.map((each) => members.find(({ id, name }) => id === each || name === each)?.name ?? each).sort();
-  return refusedCheck(
-    'members-disagree',
-    `${names.join(', ')} ${plural(names.length, 'has', 'have')} different data: ${state.disagreement.reason}`,
-    {
-      hint: 'find and replace the corrupt member; see docs/reference/maintenance.md for the steps',
-    },
-  );
+  const message = `${names.join(', ')} ${plural(names.length, 'has', 'have')} different data: ${state.disagreement.reason}`;
+  return refusedCheck('members-disagree', message, {
+    hint: 'find and replace the corrupt member; see docs/reference/maintenance.md for the steps',
+  });
 }
 
 function lockElsewhere(purpose: Purpose, { state: { lock }, recovering }: View): RuleCheck {
