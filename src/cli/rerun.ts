@@ -1,7 +1,7 @@
 /** Repeats the current command, for a refusal that names another source or a further flag. */
 import { completeCommand } from '../suggest/complete.ts';
-import { camelCase } from '../config/options/flags.ts';
 import { command } from '../util/quote.ts';
+import { camelCase } from '../util/words.ts';
 import type { Flag, Flags, Invocation } from './command.ts';
 
 const SOURCE_FLAGS = ['--latest', '--at', '--revision'];

@@ -10,11 +10,11 @@ import { PROTECTION_OPTIONS } from '../config/load/added-protection.ts';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import type { FileAccess } from '../config/load/file-access.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
-import { camelCase } from '../config/options/flags.ts';
 import { printedConfig } from '../config/print.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { suggestionsOf } from '../suggest/current-flags.ts';
 import { HOUR_MS } from '../util/units.ts';
+import { camelCase } from '../util/words.ts';
 import { loadProtectedConfig } from './inherit-protection.ts';
 
 const [IDENTITY, OTHER_IDENTITY] = [await generateIdentity(), await generateIdentity()];

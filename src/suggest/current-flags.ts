@@ -3,9 +3,10 @@
  * messages do not know how the current command was invoked, so the missing flags are added at print time.
  */
 import { traitsOf } from '../config/command-traits.ts';
-import { actsOnFlag, camelCase, flagOptions, type FlagScope } from '../config/options/flags.ts';
+import { actsOnFlag, flagOptions, type FlagScope } from '../config/options/flags.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { optionalFlag } from '../util/quote.ts';
+import { camelCase } from '../util/words.ts';
 import type { FlagsFor } from './complete.ts';
 import { configuredFlags, type KnownConfig, settingsAsFlags } from './config-flags.ts';
 import {

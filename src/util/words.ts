@@ -29,3 +29,8 @@ export function shortList(words: readonly string[], max: number): string {
 export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
+
+/** Converts a flag name to its key in commander's `opts()`. */
+export function camelCase(flag: string): string {
+  return flag.replaceAll(/-([a-z0-9])/g, (_, letter: string) => letter.toUpperCase());
+}

@@ -1,6 +1,6 @@
 /** Builds the commands that a plan prints, with the flags of the current invocation. */
 import type { CommandName } from '../../config/command-traits.ts';
-import { camelCase, type FlagScope } from '../../config/options/flags.ts';
+import type { FlagScope } from '../../config/options/flags.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { tlsFlagsOf } from '../../platform/instances/connection.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
@@ -9,6 +9,7 @@ import { completeCommand } from '../../suggest/complete.ts';
 import { BACKUP_READ_FLAGS, configuredStoresOf, ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
 import { protectionFlags, withStoreDirection } from '../../suggest/suggestion.ts';
 import { command } from '../../util/quote.ts';
+import { camelCase } from '../../util/words.ts';
 import type { Invocation } from '../command.ts';
 import { DATABASE_FLAGS, type RestoreInvocation } from './flags.ts';
 

@@ -1,4 +1,4 @@
-import { camelCase } from '../options/flags.ts';
+import { camelCase } from '../../util/words.ts';
 import { envName, flagName, type Option, type RawValue } from '../options/option.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Given, GivenValue } from './schema.ts';

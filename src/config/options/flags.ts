@@ -1,4 +1,5 @@
 /** The command-line flags, in the form that commander expects, and the commands that act on each. */
+import { camelCase } from '../../util/words.ts';
 import { type CommandName, commandsWhere, hasTask, type Task, traitsOf } from '../command-traits.ts';
 import { STORE_ADDRESSES } from '../formats/store-address.ts';
 import { FORMATS } from '../formats/value-formats.ts';
@@ -65,11 +66,6 @@ export function flagOptions(scope: FlagScope): readonly FlagOption[] {
       };
     }),
   );
-}
-
-/** Converts a flag name to its key in commander's `opts()`. */
-export function camelCase(flag: string): string {
-  return flag.replaceAll(/-([a-z0-9])/g, (_, letter: string) => letter.toUpperCase());
 }
 
 /** Placeholders for the value in --help. A format that is not listed is its own placeholder. */
