@@ -1,5 +1,6 @@
 /** Notices when backups lose what earlier ones had: encryption, a signature, or host files. Pure. */
-import { filesGapOf, noQuorumWarningOf } from '../format/backup-warnings.ts';
+import { noQuorumWarningOf } from '../format/backup-warnings.ts';
+import { filesGapOf } from '../format/files-gap.ts';
 import type { Manifest } from '../format/types.ts';
 import { backupsFor } from './choice.ts';
 import type { Backup, Catalog } from './types.ts';

@@ -130,22 +130,3 @@ export const RESTORE_LOST_WARNING = 'restored-data-lost';
 export function hasLostRestoredData({ warnings }: Pick<Manifest, 'warnings'>): boolean {
   return warnings.some(({ code }) => code === RESTORE_LOST_WARNING);
 }
-
-/** A backup that lacks host files, or has stale ones, says so in a warning. The newest one's warning becomes a finding. */
-const FILES_GAP_CODES = ['files-incomplete', 'control-plane-keys-missing'] as const;
-
-export interface FilesGap {
-  readonly code: (typeof FILES_GAP_CODES)[number];
-  readonly message: string;
-}
-
-export function filesGapOf(warnings: Manifest['warnings']): { readonly filesGap?: FilesGap } {
-  const filesGap = warnings.find((warning): warning is FilesGap => FILES_GAP_CODES.some((code) => code === warning.code));
-  return filesGap === undefined ? {} : { filesGap };
-}
-
-/** A backup can have stale files and a gap at once. */
-export function staleFilesOf(warnings: Manifest['warnings']): { readonly staleFiles?: string } {
-  const warning = warnings.find(({ code }) => code === 'files-stale');
-  return warning === undefined ? {} : { staleFiles: warning.message };
-}

@@ -6,7 +6,7 @@ import { lstat, realpath } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { FILE_SETS, pathsOfFiles } from '../../config/formats/file-sets.ts';
 import { asError } from '../../errors.ts';
-import type { FilesGap } from '../../format/backup-warnings.ts';
+import type { FilesGap } from '../../format/files-gap.ts';
 import { type FlagFile, listFlagFiles } from '../../platform/instances/api-server.ts';
 import { isMissing } from '../../platform/instances/files.ts';
 import { mayBeHiddenIn, sandboxOf } from '../../platform/sandbox.ts';
