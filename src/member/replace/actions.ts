@@ -24,8 +24,9 @@ import { addMember, otherEndpointsOf, promoteMember, removeMember, transferLeade
 import { stopIfRefused } from '../rules.ts';
 import { isRunning, nameOf, nextStep, subjectOf } from './next-step.ts';
 import { settingsProblems, startConfig } from './start-config.ts';
+import type { LocalService, StepContext } from './step-context.ts';
 import { doneText, moveDataCommand } from './step-text.ts';
-import type { LocalService, ReplaceState, Step, StepContext, StepKind } from './types.ts';
+import type { ReplaceState, Step, StepKind } from './types.ts';
 
 export interface ReplaceOutcome extends ProcedureOutcome<StepKind> {
   readonly state: ReplaceState;

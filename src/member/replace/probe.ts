@@ -27,7 +27,8 @@ import { findJoinObstacle } from '../join.ts';
 import { type EditTrial, type Evidence, symptomsOf, symptomsOfLog } from './diagnose.ts';
 import { expectedSettingsOf, subjectOf, validRecord } from './next-step.ts';
 import { type StartConfig, startConfig } from './start-config.ts';
-import type { LocalService, ProcessState, ReplaceState, StepContext } from './types.ts';
+import type { LocalService, StepContext } from './step-context.ts';
+import type { ProcessState, ReplaceState } from './types.ts';
 
 export interface ProbeOptions {
   readonly access: ClusterAccess;

@@ -38,8 +38,9 @@ import { nameOf, subjectOf, validRecord } from './next-step.ts';
 import { rancherReplacement, statefulSetGates } from './platforms.ts';
 import { gatherEvidence, podManager, probeReplaceState } from './probe.ts';
 import { openRecordStore, readLocalRecord } from './record.ts';
+import type { LocalService, ReplaceTiming, StepContext } from './step-context.ts';
 import { type PlannedStep, plannedSteps } from './step-text.ts';
-import type { LocalService, ReplaceState, ReplaceTiming, StepContext, Symptom } from './types.ts';
+import type { ReplaceState, Symptom } from './types.ts';
 
 export interface ReplaceRequest {
   readonly cluster: string;

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { writeEdit } from '../../data-dir/files.ts';
 import { WardenError } from '../../errors.ts';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
-import type { LocalService } from '../../member/replace/types.ts';
+import type { LocalService } from '../../member/replace/step-context.ts';
 import { startUnits, stopUnits } from '../../platform/service/control-plane-units.ts';
 import { applyEdits, tryEdits } from '../../platform/service/edits.ts';
 import { membershipChanges, type SettingChange } from '../../platform/service/settings-text.ts';

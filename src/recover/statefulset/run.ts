@@ -16,8 +16,9 @@ import { checkPausing } from './gitops.ts';
 import { JOURNAL_SCHEMA, type PodJournal } from './journal.ts';
 import { examinedOf, journalOf, openHelper, podNamed, type Readings, readVerdictInput, verdictOf } from './plan.ts';
 import { conditionOf, type ExaminedPod, type PodState, readPodStates } from './pod-state.ts';
-import { createPvcs, recreatePod, releaseClaims, retainVolumes, waitUntil, whileStarting } from './pods.ts';
+import { createPvcs, recreatePod, releaseClaims, retainVolumes, waitUntil } from './pods.ts';
 import { checkNewPvcs, type Session } from './session.ts';
+import { whileStarting } from './start-watch.ts';
 import { type PodRun, type PodStep, rebuildWorkOf, undoWorkOf } from './steps.ts';
 
 const PRE_STOP_WARNING =

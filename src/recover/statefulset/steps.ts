@@ -18,8 +18,9 @@ import type { Helper } from './helpers.ts';
 import { builtOf, type PodJournal } from './journal.ts';
 import { podNamed } from './plan.ts';
 import type { ExaminedPod } from './pod-state.ts';
-import { createPvcs, listPods, releaseClaims, requireScaledDown, retainVolumes, scale, stopPods, whileStarting } from './pods.ts';
+import { createPvcs, listPods, releaseClaims, requireScaledDown, retainVolumes, scale, stopPods } from './pods.ts';
 import type { Session } from './session.ts';
+import { whileStarting } from './start-watch.ts';
 
 export interface PodRun extends Session {
   /** As the screen has shown them. */

@@ -21,7 +21,7 @@ import {
   prepareUndo,
   repairPod,
 } from '../../../recover/statefulset/run.ts';
-import { waitUntilReady } from '../../../recover/statefulset/pods.ts';
+import { waitUntilReady } from '../../../recover/statefulset/start-watch.ts';
 import { hasUncheckedValues } from '../../../restore/from-member/reconstruction.ts';
 import type { Step } from '../../../step.ts';
 import { command } from '../../../util/quote.ts';
