@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { clusterConfig, fakeContext, NEVER, settle } from '../../../test/support/daemon-fakes.ts';
 import type { RecordingReport } from '../../changes/recorder/recording-report.ts';
 import { WardenError } from '../../errors.ts';
@@ -23,17 +23,18 @@ const need = { reason: 'compacted', sinceMs: START_MS } as const;
 function open(cluster = config) {
   const fakes = fakeContext(START_MS, ({ kind }) => (kind === 'backup' ? {} : NEVER));
   const { queue, clock, jobs } = fakes;
+  const changed = vi.fn<() => void>();
   const recording = new RecorderSupervisor(cluster, fakes.context, {
     backupNow: () => ({
       joined: false,
       job: queue.submit({ kind: 'backup', request: { cluster: 'prod', acceptCluster: false, onNewGeneration: 'open' } }),
     }),
-    changed: () => undefined,
+    changed,
   });
   const tick = (): number => recording.tick(clock.now());
   const sendReport = (part: Partial<RecordingReport>): void =>
     jobs.started.findLast(({ job }) => job.kind === 'record')!.progress({ step: 'record', changes: { ...report, ...part } });
-  return { ...fakes, recording, tick, tell: sendReport };
+  return { ...fakes, recording, tick, tell: sendReport, changed };
 }
 
 describe('change log recording', () => {
@@ -100,6 +101,17 @@ describe('change log recording', () => {
     expect(jobs.started[0]!.signal.aborted).toBe(false);
     recording.followGeneration('second');
     expect(jobs.started[0]!.signal.aborted).toBe(true);
+  });
+
+  test('has the stores listed after the first upload of each history, which opens a recovery window', () => {
+    const { tick, tell: sendReport, changed } = open();
+    tick();
+    sendReport({});
+    expect(changed).toHaveBeenCalledTimes(0);
+    for (const revision of ['42', '42', '43']) sendReport({ uploaded: { generationId: 'first', revision } });
+    expect(changed).toHaveBeenCalledTimes(1);
+    sendReport({ uploaded: { generationId: 'second', revision: '43' } });
+    expect(changed).toHaveBeenCalledTimes(2);
   });
 
   test('takes a backup immediately when the change log needs one, and another ten minutes later if that did not help', async () => {

@@ -178,8 +178,11 @@ export class RecorderSupervisor {
   }
 
   #noteUpload({ uploaded }: RecordingReport): void {
-    const isKnown = uploaded?.revision === this.#uploaded?.revision && uploaded?.generationId === this.#uploaded?.generationId;
-    if (uploaded !== undefined && !isKnown) this.#uploaded = { ...uploaded, storedMs: this.#context.clock.now() };
+    if (uploaded === undefined) return;
+    const isFirst = uploaded.generationId !== this.#uploaded?.generationId;
+    if (isFirst || uploaded.revision !== this.#uploaded?.revision) this.#uploaded = { ...uploaded, storedMs: this.#context.clock.now() };
+    // The first segment of a history opens its recovery window.
+    if (isFirst) this.#backups.changed();
   }
 
   /** A backup that is already running does not count, because it may have started before the break. */
