@@ -32,8 +32,9 @@ export async function searchLeases(
   const signal = keepsLeaderKeys ? abortAfter(ADVISORY_SEARCH_MS, context.signal) : context.signal;
   const ownKeyTests = Object.values(context.config.clusters).map(({ keyPrefix }) => ownKeys(keyPrefix));
   const found = new FoundKeys((key) => isWanted(key, content));
+  const neededSuffix = isKubernetes || isFreeOfLeases(opened) ? INITIALIZE : undefined;
   try {
-    for await (const each of readSourceKeys(options, opened, inputs, { ...context, signal }, isKubernetes ? INITIALIZE : undefined)) {
+    for await (const each of readSourceKeys(options, opened, inputs, { ...context, signal }, neededSuffix)) {
       const { key, lease } = each;
       if (prefixBefore(INITIALIZE, key) !== undefined) found.addInitialize(key, await each.value(signal));
       found.add(key, { isLeased: lease !== 0n && !isKubernetes && !ownKeyTests.some((isOwn) => isOwn(key)) });
@@ -45,6 +46,12 @@ export async function searchLeases(
     return isKubernetes && isPlan(purpose) ? { leaderKeys: undefined, notes: [], warnings: [] } : adviceWithoutSearch(request);
   }
   return found.advice(request);
+}
+
+/** A manifest counts the leases at the revision of its backup. */
+function isFreeOfLeases({ source, revision, chosen }: OpenedSource): boolean {
+  const isBackupRevision = revision === undefined && chosen?.recoveryPoint === undefined;
+  return isBackupRevision && source.backup?.manifest.leases === 0;
 }
 
 /** Whether the data restored from a member may differ from what its database file has now. */

@@ -79,10 +79,10 @@ interface Result {
   readonly leftOutKeys: number;
 }
 
-async function restore(file: string, ...flags: string[]): Promise<Result> {
+async function restore(source: string, ...flags: string[]): Promise<Result> {
   const unused = ['--endpoints', 'http://127.0.0.1:1', '--member', 'm1', '--initial-cluster', 'm1=http://127.0.0.1:2'];
-  const target = ['--platform', 'plain', '--etcd-version', '3.6', '--data-dir', mkdtempSync(`${file}-data-`)];
-  const { code, stdout } = await runInProcess(['restore', file, ...unused, ...target, ...flags, '--json']);
+  const target = ['--platform', 'plain', '--etcd-version', '3.6', '--data-dir', mkdtempSync(join(directory, 'data-'))];
+  const { code, stdout } = await runInProcess(['restore', source, ...unused, ...target, ...flags, '--json']);
   expect(code, stdout).toBe(0);
   return JSON.parse(stdout) as Result;
 }
@@ -174,6 +174,26 @@ test('a real etcd lacks the leader keys of a backup, but the data of a member an
   } finally {
     await cluster.stop();
   }
+});
+
+test('a backup without leases still loses its leader keys, and its older revision warns of the lock that it had', async () => {
+  await using cluster = await startCluster({ minor: '3.6' });
+  const store = mkdtempSync(join(directory, 'unleased-'));
+  const lease = (await cluster.etcdctl(['lease', 'grant', '900'])).split(' ')[1]!;
+  await cluster.etcdctl(['put', '--lease', lease, '/lock', 'held']);
+  const revision = String(await cluster.revision());
+  await cluster.etcdctl(['lease', 'revoke', lease]);
+  async function backUpAndRestore(...flags: string[]): Promise<Result> {
+    expect(await runInProcess(['backup', '--endpoints', cluster.endpoints[0]!, '--to', store])).toMatchObject({ code: 0 });
+    return restore('latest', '--from', store, ...flags);
+  }
+
+  const older = await backUpAndRestore('--revision', revision);
+  expect(older.warnings.join()).toContain('1 key with a lease: /lock');
+  for (const { name } of scope('/app', 'sync')) await cluster.etcdctl(['put', name, SYSTEM_ID]);
+  const newest = await backUpAndRestore();
+  expect(newest.omittedLeaderKeys).toEqual(['/app/sync']);
+  expect(newest.warnings.join()).not.toContain('with a lease');
 });
 
 test('an export of an older revision has a short lease for a lock that was released since', async () => {
