@@ -88,11 +88,8 @@ export class Renames {
       return asError(cause);
     } catch (error) {
       const old = this.kept.length === 0 ? 'nothing was replaced' : `the old directories are in ${this.kept.join(', ')}`;
-      return new WardenError(
-        'disk-failed',
-        `${asError(cause).message}; and the old state could not be restored: ${asError(error).message}`,
-        { hint: `remove the new directories before you start any etcd; ${old}`, cause },
-      );
+      const message = `${asError(cause).message}; and the old state could not be restored: ${asError(error).message}`;
+      return new WardenError('disk-failed', message, { hint: `remove the new directories before you start any etcd; ${old}`, cause });
     }
   }
 

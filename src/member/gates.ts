@@ -244,21 +244,18 @@ function quorumAfterGate(view: ClusterView, change: Change): MemberGate[] {
     const label = labelOf(member);
     if (member.learner) return [gate('quorum-after', 'passed', `${memberText(label)} is a learner and does not vote`)];
     const left = healthy - Number(isHealthy(member));
-    if (voters === 1 || (left === 0 && isHealthy(member)))
+    if (voters === 1 || (left === 0 && isHealthy(member))) {
+      const message = `${memberText(label)} is the only voter${voters === 1 ? '' : ' that responds'}: the cluster cannot work without it`;
       return [
-        gate(
-          'last-voter',
-          'refused',
-          `${memberText(label)} is the only voter${voters === 1 ? '' : ' that responds'}: the cluster cannot work without it`,
-          {
-            member: label,
-            hint:
-              voters === 1
-                ? 'add another member first, and wait until it is a voter; to shut down the cluster, stop etcd on this member'
-                : 'start the other members first',
-          },
-        ),
+        gate('last-voter', 'refused', message, {
+          member: label,
+          hint:
+            voters === 1
+              ? 'add another member first, and wait until it is a voter; to shut down the cluster, stop etcd on this member'
+              : 'start the other members first',
+        }),
       ];
+    }
     return [resultingQuorumGate(left, voters - 1, view.quorum ? 'first remove or replace a member that is down' : undefined)];
   }
   // The rule `voter-untried` covers a new voter, because --voter may allow it.

@@ -67,10 +67,8 @@ function endPods(pods: readonly string[], kill: string): Command[] {
   const names = [...new Set(pods.map((pod) => IDENTIFYING_FLAGS[binaryOf(pod)]))];
   const files = pods.length === 1 ? command(heldPathOf(pods[0]!)) : `${dirname(MANIFESTS)}/kube-*${HELD}`;
   const findPids = pipe('echo "${flags:?stop the pods manually}"', 'grep -lsxzFf - /proc/[0-9]*/cmdline', 'cut -d/ -f3');
-  const awaitExit = or(
-    `timeout ${STOP_TIMEOUT_SECONDS} sh -c "while [ -e /proc/$pid ]; do sleep 1; done"`,
-    group(['echo "$pid is still running"', 'false']),
-  );
+  const waitForExit = `timeout ${STOP_TIMEOUT_SECONDS} sh -c "while [ -e /proc/$pid ]; do sleep 1; done"`;
+  const awaitExit = or(waitForExit, group(['echo "$pid is still running"', 'false']));
   const endProcesses = sequence([
     `flags=$(grep -hom1 -Ee "--(${names.join('|')})=[][[:alnum:]:/.,_-]+" ${files})`,
     enclosed('pids=$(', or(findPids, 'true'), ')'),

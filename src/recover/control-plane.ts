@@ -96,19 +96,17 @@ export class ControlPlanePlanner {
     const stopped = await findPodsToStop(signal);
     const db = await openBolt({ size: file.size, read: (offset, length) => file.read(offset, length) }, signal);
     const timeMs = 'time' in source ? Date.parse(source.time) : context.now().getTime();
-    const { facts, files, manifests } = await planRebuild(
-      {
-        ...options,
-        criSocket: await chooseCriSocket(options.criSocket, signal),
-        stopped,
-        lostHosts,
-        readData: dataReaderOf(db, this.#scratch, signal),
-        stored: storedFileSets(inputs.catalog?.backups ?? [], timeMs, inputs, context),
-        // This is in memory, so the keys reach no disk before the question.
-        scratchDirectory: '/run',
-      },
-      signal,
-    );
+    const request = {
+      ...options,
+      criSocket: await chooseCriSocket(options.criSocket, signal),
+      stopped,
+      lostHosts,
+      readData: dataReaderOf(db, this.#scratch, signal),
+      stored: storedFileSets(inputs.catalog?.backups ?? [], timeMs, inputs, context),
+      // This is in memory, so the keys reach no disk before the question.
+      scratchDirectory: '/run',
+    };
+    const { facts, files, manifests } = await planRebuild(request, signal);
     const settings = await readMemberSettings(manifests.etcd);
     const texts = files.flatMap((each): [string, string][] => ('content' in each ? [[each.path, each.content.toString()]] : []));
     const unchecked = await checkKubelet(Object.values(manifests), context, new Map(texts));

@@ -119,14 +119,12 @@ export async function makeRoom(
     const after = await client.status(signal);
     const { dbSize } = after;
     const orCompact = keepsHistory ? '. To give up the history instead, set maintenance.compaction to auto' : '';
-    if (dbSize >= quota)
-      throw new WardenError(
-        'no-space',
-        `the database has ${formatBytes(dbSize)} after its defragmentation, and the quota is ${formatBytes(quota)}`,
-        {
-          hint: `etcd rejects writes until you set quota-backend-bytes to ${sufficientQuotaOf(dbSize)} in its settings, and run the same command again${orCompact}`,
-        },
-      );
+    if (dbSize >= quota) {
+      const message = `the database has ${formatBytes(dbSize)} after its defragmentation, and the quota is ${formatBytes(quota)}`;
+      throw new WardenError('no-space', message, {
+        hint: `etcd rejects writes until you set quota-backend-bytes to ${sufficientQuotaOf(dbSize)} in its settings, and run the same command again${orCompact}`,
+      });
+    }
     await disarmOwnAlarm(client, after, signal);
     const done = `${compacts ? 'compacted and defragmented' : 'defragmented'} it from ${formatBytes(before.dbSize)} to ${formatBytes(dbSize)}`;
     if (!fillsQuota(dbSize, quota)) return [done];

@@ -255,18 +255,14 @@ function chooseByRevision(catalog: Catalog, revision: bigint): ChosenBackup {
   if (backup === undefined) {
     const newest = eligible.at(-1) ?? newestGoodBackup(catalog);
     const ineligible = findMarkedBackupWith(catalog, revision);
-    throw new WardenError(
-      revision > BigInt(newest.manifest.revision) ? 'revision-future' : 'revision-compacted',
-      ineligible === undefined
-        ? `no verified backup of ${clusterText(catalog.cluster)} contains revision ${revision}`
-        : `revision ${revision} is only in a backup that needs its ID`,
-      {
-        hint:
-          ineligible === undefined
-            ? `the verified backups contain revisions ${rangesOf(eligible)}`
-            : `${ineligible.id} contains it, but ${defectOf(ineligible)}: \`${command('etcd-warden', 'restore', ineligible.id, '--revision', String(revision))}\``,
-      },
-    );
+    const code = revision > BigInt(newest.manifest.revision) ? 'revision-future' : 'revision-compacted';
+    if (ineligible === undefined) {
+      const hint = `the verified backups contain revisions ${rangesOf(eligible)}`;
+      throw new WardenError(code, `no verified backup of ${clusterText(catalog.cluster)} contains revision ${revision}`, { hint });
+    }
+    const restore = command('etcd-warden', 'restore', ineligible.id, '--revision', String(revision));
+    const hint = `${ineligible.id} contains it, but ${defectOf(ineligible)}: \`${restore}\``;
+    throw new WardenError(code, `revision ${revision} is only in a backup that needs its ID`, { hint });
   }
   const other = eligible.findLast((each) => each.generationId !== backup.generationId && containsRevision(each, revision));
   const chosen = explainChoice(catalog, backup, revision);

@@ -93,11 +93,8 @@ async function printUnreadable(invocation: GetInvocation, { groups, ungrouped }:
   for (const group of groups) {
     const names = group.keys.slice(0, MAX_NAMES).map((key) => displayKey(key));
     const more = group.count > names.length ? ` and ${group.count - names.length} more` : '';
-    printNote(
-      output,
-      `${names.join(', ')}${more}: objects that Kubernetes has encrypted are missing from the output: ${group.reason}`,
-      'warning',
-    );
+    const warning = `${names.join(', ')}${more}: objects that Kubernetes has encrypted are missing from the output: ${group.reason}`;
+    printNote(output, warning, 'warning');
     for (const remedy of await findRemedies(invocation, group, data)) {
       if (!printed.has(remedy)) output.err(`  ${printable(remedy)}`);
       printed.add(remedy);

@@ -11,7 +11,7 @@ import { rankSources } from '../../restore/candidates/rank.ts';
 import type { DataSource, DiskLocation, RankedSources } from '../../restore/candidates/types.ts';
 import { memberLocation, type Step, stepJson } from '../../step.ts';
 import { stepsText } from '../output/steps.ts';
-import { table } from '../output/table.ts';
+import { table, type Column } from '../output/table.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import { nullable } from '../../util/values.ts';
@@ -37,6 +37,13 @@ export function candidatesText(
   hasDisks = true,
 ): Text {
   const otherCheck = hasDisks ? 'compare its disk as shown below' : `check with \`${warden('status')}\``;
+  const columns: readonly Column<DataSource>[] = [
+    { title: 'SOURCE', value: candidateText },
+    { title: 'REVISION', type: 'number', value: revisionText },
+    { title: 'LOG END', value: ({ term, index }) => (term === undefined ? undefined : `${index} in term ${term}`), spare: 1 },
+    { title: 'TIME', value: 'time' },
+    { title: 'CAVEATS', wrap: true, value: ({ doubts }) => (doubts.length === 0 ? undefined : doubts.join('; ')) },
+  ];
   return [
     `This plan uses the newest data that was found: ${why}.`,
     unknown !== undefined &&
@@ -47,16 +54,7 @@ export function candidatesText(
       verbatim(`    ${warden('recover', '--from-data-dir', place, '--data-dir', place, '--plan')}`),
     ]),
     '',
-    table(
-      [
-        { title: 'SOURCE', value: candidateText },
-        { title: 'REVISION', type: 'number', value: revisionText },
-        { title: 'LOG END', value: ({ term, index }) => (term === undefined ? undefined : `${index} in term ${term}`), spare: 1 },
-        { title: 'TIME', value: 'time' },
-        { title: 'CAVEATS', wrap: true, value: ({ doubts }) => (doubts.length === 0 ? undefined : doubts.join('; ')) },
-      ],
-      sources,
-    ),
+    table(columns, sources),
     '',
     backupPlan !== undefined && [
       'To roll back to the backup deliberately, for example because the newest data is wrong:',

@@ -50,27 +50,23 @@ export function makePlan(call: PlanCall, options: RestoreOptions): Promise<Plann
   const { invocation, settings, inputs, pods } = call;
   const { context } = invocation;
   const inPods = pods?.podRestoreFor(options);
-  return runPlan(
-    withPlanToken(inPods?.restoreOptions ?? options),
-    inputs,
-    {
-      mayRestoreOne: call.mayRestoreOne === true,
-      settings,
-      storeFlags: hasStores(invocation.loaded) ? storeFlags(invocation) : undefined,
-      commandFor: (platform) => hostCommandBuilder(call, platform),
-      flags: planFlagsOf(invocation, settings),
-      preview: previewOptionsOf('summary', invocation, settings),
-      findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
-      async adapt(input, prepared) {
-        if (inPods !== undefined) return { ...input, planPods: await inPods.plannerFor(settings, prepared, inputs), builder: JOB_BUILDER };
-        const hasPeers = input.targets.some(({ here }) => here !== true);
-        const onHosts = { ...input, peers: hasPeers ? await readPeerSource(invocation, settings, prepared, inputs) : undefined };
-        if (invocation.inPod !== true) return onHosts;
-        return (await import('../../restore/flows/from-pod.ts')).adaptToHosts(onHosts, invocation, settings, prepared, inputs);
-      },
+  const planning: PlanOptions = {
+    mayRestoreOne: call.mayRestoreOne === true,
+    settings,
+    storeFlags: hasStores(invocation.loaded) ? storeFlags(invocation) : undefined,
+    commandFor: (platform) => hostCommandBuilder(call, platform),
+    flags: planFlagsOf(invocation, settings),
+    preview: previewOptionsOf('summary', invocation, settings),
+    findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
+    async adapt(input, prepared) {
+      if (inPods !== undefined) return { ...input, planPods: await inPods.plannerFor(settings, prepared, inputs), builder: JOB_BUILDER };
+      const hasPeers = input.targets.some(({ here }) => here !== true);
+      const onHosts = { ...input, peers: hasPeers ? await readPeerSource(invocation, settings, prepared, inputs) : undefined };
+      if (invocation.inPod !== true) return onHosts;
+      return (await import('../../restore/flows/from-pod.ts')).adaptToHosts(onHosts, invocation, settings, prepared, inputs);
     },
-    context,
-  );
+  };
+  return runPlan(withPlanToken(inPods?.restoreOptions ?? options), inputs, planning, context);
 }
 
 export function planResult(

@@ -4,7 +4,7 @@ import { asError, ERRORS, WardenError } from '../../errors.ts';
 import type { OnSwap, SwapState } from '../../restore/build/types.ts';
 import type { OldData } from '../../restore/flows/old-data.ts';
 import { runPreview } from '../../restore/flows/preview.ts';
-import { runRestore } from '../../restore/flows/restore.ts';
+import { runRestore, type RunOptions } from '../../restore/flows/restore.ts';
 import { hasUncheckedValues } from '../../restore/from-member/reconstruction.ts';
 import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
 import { command } from '../../util/quote.ts';
@@ -53,28 +53,24 @@ async function restoreMembers(
   onSwap: OnSwap,
 ): Promise<CommandResult> {
   const { context, output } = invocation;
-  const finished = await runRestore(
-    options,
-    inputs,
-    {
-      flags: planFlagsOf(invocation, settings),
-      search: searchOptionsOf(invocation),
-      findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
-      note: (text) => printNote(output, text),
-      warn: (text) => printNote(output, text, 'warning'),
-      showLoss(loss, newer) {
-        if (!invocation.json) showBeforeActing(invocation, lostText(loss), loss);
-        if (newer !== undefined) {
-          const line = command('etcd-warden', 'restore', '--from-data-dir', newer.dataDir, '--data-dir', newer.dataDir, '--plan');
-          printNote(output, `NEWER DATA EXISTS: ${newer.why}. To restore that instead: \`${line}\``);
-        }
-      },
-      confirm: (old, source) => confirmReplacement(invocation, old, source),
-      onSwap,
-      isPrompted: invocation.prompt !== undefined && !invocation.json && invocation.options.yes !== true,
+  const runOptions: RunOptions = {
+    flags: planFlagsOf(invocation, settings),
+    search: searchOptionsOf(invocation),
+    findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
+    note: (text) => printNote(output, text),
+    warn: (text) => printNote(output, text, 'warning'),
+    showLoss(loss, newer) {
+      if (!invocation.json) showBeforeActing(invocation, lostText(loss), loss);
+      if (newer !== undefined) {
+        const line = command('etcd-warden', 'restore', '--from-data-dir', newer.dataDir, '--data-dir', newer.dataDir, '--plan');
+        printNote(output, `NEWER DATA EXISTS: ${newer.why}. To restore that instead: \`${line}\``);
+      }
     },
-    context,
-  );
+    confirm: (old, source) => confirmReplacement(invocation, old, source),
+    onSwap,
+    isPrompted: invocation.prompt !== undefined && !invocation.json && invocation.options.yes !== true,
+  };
+  const finished = await runRestore(options, inputs, runOptions, context);
   const exitCode = hasUncheckedValues(finished.prepared.survivor?.valueCheck) ? ERRORS.partial.exit : 0;
   return { exitCode, json: restoredJson(finished), text: restoredText(finished, inputs.stores, context.now()) };
 }

@@ -49,19 +49,13 @@ async function fetchBucketFacts(bucket: Bucket, gaps: string[], signal: AbortSig
     return undefined;
   }
 
-  const versioning = valueOrGap(
-    await query(bucket, (send) => send(new GetBucketVersioningCommand({ Bucket })), signal),
-    'the versioning status of the bucket',
-    's3:GetBucketVersioning',
-  );
+  const versioningResult = await query(bucket, (send) => send(new GetBucketVersioningCommand({ Bucket })), signal);
+  const versioning = valueOrGap(versioningResult, 'the versioning status of the bucket', 's3:GetBucketVersioning');
   // Object Lock needs versioning, and versioning cannot be suspended afterwards.
   if (versioning !== undefined && (typeof versioning === 'string' || versioning.Status !== 'Enabled'))
     return { versions: 'not-kept', lock: 'off', gaps };
-  const lock = valueOrGap(
-    await query(bucket, (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal),
-    'the Object Lock configuration of the bucket',
-    's3:GetBucketObjectLockConfiguration',
-  );
+  const lockResult = await query(bucket, (send) => send(new GetObjectLockConfigurationCommand({ Bucket })), signal);
+  const lock = valueOrGap(lockResult, 'the Object Lock configuration of the bucket', 's3:GetBucketObjectLockConfiguration');
   const locked = typeof lock === 'object' && lock.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled';
   const hasDefaultHold = locked && lock.ObjectLockConfiguration?.Rule?.DefaultRetention?.DefaultEventHold !== undefined;
   const facts = { lock: lock === undefined ? 'unknown' : locked ? 'on' : 'off', hasDefaultHold, gaps } as const;
@@ -72,11 +66,8 @@ async function fetchBucketFacts(bucket: Bucket, gaps: string[], signal: AbortSig
     valueOrGap(versions, 'the lifecycle rules of the bucket', 's3:GetLifecycleConfiguration');
     return { ...facts, versions: 'unknown' };
   }
-  const lifecycle = valueOrGap(
-    await query(bucket, lifecycleRequest(bucket), signal),
-    'the lifecycle rules of the bucket',
-    's3:GetLifecycleConfiguration',
-  );
+  const lifecycleResult = await query(bucket, lifecycleRequest(bucket), signal);
+  const lifecycle = valueOrGap(lifecycleResult, 'the lifecycle rules of the bucket', 's3:GetLifecycleConfiguration');
   if (lifecycle === undefined) return { ...facts, versions: 'unknown' };
   if (lifecycle === 'unsupported') return { ...facts, versions: 'kept', rules: undefined };
   const { rules, movesSmallObjects } = lifecycle === 'none' ? { rules: [], movesSmallObjects: false } : lifecycle;

@@ -131,10 +131,8 @@ class ClusterRule {
     const etcd = found.etcd && { databaseBytes: databaseBytes ?? found.etcd.databaseBytes };
     const kubelet = backup?.endsRecovery === true ? undefined : found.kubelet;
     if (backup === undefined) return withSpool(headroomOf(disk, { etcd, kubelet }), spoolBytes);
-    return largestOf(
-      withSpool(backupHeadroomOf(disk, { etcd, kubelet }, use, startFreeBytes), spoolBytes),
-      withSpool(kubelet && lastThresholdOf(disk, kubelet, use, startFreeBytes), lastSpoolBytes),
-    );
+    const headroom = withSpool(backupHeadroomOf(disk, { etcd, kubelet }, use, startFreeBytes), spoolBytes);
+    return largestOf(headroom, withSpool(kubelet && lastThresholdOf(disk, kubelet, use, startFreeBytes), lastSpoolBytes));
   }
 
   async #findUsers(disk: MeasuredDisk): Promise<DiskUsers> {

@@ -14,10 +14,8 @@ const DEFAULTS: Readonly<Record<string, string>> = {
 
 export async function readLaunch(command: EtcdCommand): Promise<Launch> {
   const { args, environment, view } = command;
-  const given = givenSettings(
-    args,
-    Array.from(environment, (pair) => pair.join('=')),
-  );
+  const variables = Array.from(environment, (pair) => pair.join('='));
+  const given = givenSettings(args, variables);
   const used = await withConfigFile(given, async (path) => {
     const readable = absoluteIn(view, path, view.toReadable);
     return readable === undefined ? undefined : readText(readable);

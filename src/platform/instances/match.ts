@@ -61,10 +61,8 @@ export async function matchInstances(
   );
   const matches = found.filter((match) => match !== undefined);
   for (const evidence of [['id', 'name'], ['endpoint']]) {
-    const groups = Map.groupBy(
-      matches.filter(({ by }) => evidence.includes(by)),
-      ({ member }) => member,
-    );
+    const withEvidence = matches.filter(({ by }) => evidence.includes(by));
+    const groups = Map.groupBy(withEvidence, ({ member }) => member);
     if (groups.size > 0) return [...groups.values()].flatMap((group) => narrowed(group, behind));
   }
   const unnamed = await findUnnamedServer(instances, wanted, signal, root);

@@ -132,10 +132,8 @@ async function listOpenFiles(directory: string): Promise<string[]> {
   // A busy member has thousands of connections. Its files usually have low numbers.
   for (let at = 0; at < descriptors.length; at += BATCH) {
     const links = await Promise.all(descriptors.slice(at, at + BATCH).map((name) => readLink(join(directory, 'fd', name))));
-    pushAll(
-      found,
-      links.filter((link) => link !== undefined),
-    );
+    const readable = links.filter((link) => link !== undefined);
+    pushAll(found, readable);
     if (found.some((path) => path.endsWith(DATABASE)) && found.some((path) => path.endsWith('.wal'))) break;
   }
   return found;

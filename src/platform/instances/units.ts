@@ -228,10 +228,8 @@ async function showUnit(unit: string, signal: AbortSignal): Promise<LoadedUnit |
 
 /** Lists the instances of a template that were started without being enabled. */
 async function listLoadedInstances(template: string, signal: AbortSignal): Promise<string[]> {
-  const { stdout: output } = await runTool(
-    ['systemctl', 'list-units', '--all', '--plain', '--no-legend', '--no-pager', template.replace('@', '@*')],
-    signal,
-  );
+  const listArgv = ['systemctl', 'list-units', '--all', '--plain', '--no-legend', '--no-pager', template.replace('@', '@*')];
+  const { stdout: output } = await runTool(listArgv, signal);
   return output.match(/^\S+@\S+\.service\b/gm) ?? [];
 }
 

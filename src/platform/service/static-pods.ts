@@ -113,14 +113,12 @@ async function stopPods(pods: readonly string[], findPids: () => Promise<number[
     const quietMs = mayBeStarting ? QUIET_MS : 0;
     for (let pids = running; pids.length > 0 || performance.now() - startedMs < quietMs; pids = await findPids()) {
       const nowMs = performance.now();
-      if (nowMs - startedMs > EXIT_TIMEOUT_MS)
-        throw new WardenError(
-          'timeout',
-          `process ${pids.join(', ')} of ${pods.join(', ')} has not exited${isOurs ? ', even after SIGKILL' : ''}`,
-          {
-            hint: `${isOurs ? 'its disk may hang: reboot this host' : 'restart the kubelet'}, then run the same command again`,
-          },
-        );
+      if (nowMs - startedMs > EXIT_TIMEOUT_MS) {
+        const message = `process ${pids.join(', ')} of ${pods.join(', ')} has not exited${isOurs ? ', even after SIGKILL' : ''}`;
+        throw new WardenError('timeout', message, {
+          hint: `${isOurs ? 'its disk may hang: reboot this host' : 'restart the kubelet'}, then run the same command again`,
+        });
+      }
       for (const pid of isOurs ? pids : []) {
         if (!signaledMs.has(pid)) sendSignal(pid, 'SIGTERM');
         else if (nowMs - signaledMs.get(pid)! > graceMs) sendSignal(pid, 'SIGKILL');

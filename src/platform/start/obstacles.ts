@@ -213,13 +213,10 @@ function tlsFileObstacle(
     invalid: [`${path} is not a ${flag.endsWith('key-file') ? 'private key without a passphrase' : 'certificate'} in PEM format`, putBack],
     'other-key': [`the certificate ${path} does not match its private key`, renew],
   } as const;
-  if (state !== 'usable')
-    return obstacle(
-      'tls-file-unusable',
-      unusable[state][0],
-      unusable[state][1],
-      state === 'denied' && service?.prepares ? 'maybe' : 'start',
-    );
+  if (state !== 'usable') {
+    const blocks = state === 'denied' && service?.prepares ? 'maybe' : 'start';
+    return obstacle('tls-file-unusable', unusable[state][0], unusable[state][1], blocks);
+  }
   const { fromMs = nowMs, toMs = nowMs } = validity ?? {};
   if (toMs < nowMs) return obstacle('certificate-expired', `the certificate ${path} expired at ${new Date(toMs).toISOString()}`, renew);
   if (fromMs > nowMs)

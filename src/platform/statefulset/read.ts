@@ -92,10 +92,8 @@ export function podOf(found: EtcdStatefulSet, ordinal: string): EtcdPod {
   const { container, namespace, object, configMaps } = found;
   const name = `${found.name}-${ordinal}`;
   const variables = variablesOf(container, { pod: name, ordinal, namespace, template: object.spec?.template, configMaps });
-  const settings = givenSettings(
-    etcdArgsOf(container, variables, name),
-    [...variables].map(([variable, value]) => `${variable}=${value}`),
-  );
+  const assignments = [...variables].map(([variable, value]) => `${variable}=${value}`);
+  const settings = givenSettings(etcdArgsOf(container, variables, name), assignments);
   return {
     name,
     ordinal,

@@ -46,12 +46,10 @@ export async function probeRestoredCluster(access: ClusterAccess, clusterId: big
     return { members: [], leader: undefined, observed: [], strays: [], silent: [asError(thrown).message], notes: [] };
   }
   const separate = view.strays.find((stray) => stray.clusterId === clusterId && !stray.removed);
-  if (separate !== undefined)
-    throw new WardenError(
-      'separate-clusters',
-      `${separate.endpoint}, which ${separate.advertisedBy} advertises, belongs to a different etcd cluster, although both have cluster ID ${hex(clusterId)}`,
-      { hint: SEPARATE_HINT },
-    );
+  if (separate !== undefined) {
+    const message = `${separate.endpoint}, which ${separate.advertisedBy} advertises, belongs to a different etcd cluster, although both have cluster ID ${hex(clusterId)}`;
+    throw new WardenError('separate-clusters', message, { hint: SEPARATE_HINT });
+  }
   const observed = view.members.map(({ status, error }) => (status === undefined ? [] : [fetchMemberList(access, status, error, signal)]));
   return {
     ...view,
@@ -121,14 +119,12 @@ export async function findRestoreRecord({ records, access, signal, progress, tim
     const view = await probeCluster(access, { signal, choose }).catch(asError);
     if (found !== undefined) return found;
     const newest = newestFirst[0];
-    if (!(view instanceof Error) && newest !== undefined)
-      throw new WardenError(
-        'verification-failed',
-        `the endpoints report cluster ID ${hex(view.clusterId)}, which no known restore created; the newest restore (${newest.time}) created ${newest.clusterId}`,
-        {
-          hint: 'the old etcd, or etcd from a different restore attempt, may still be running there. Otherwise, specify the correct restore record with --record',
-        },
-      );
+    if (!(view instanceof Error) && newest !== undefined) {
+      const message = `the endpoints report cluster ID ${hex(view.clusterId)}, which no known restore created; the newest restore (${newest.time}) created ${newest.clusterId}`;
+      throw new WardenError('verification-failed', message, {
+        hint: 'the old etcd, or etcd from a different restore attempt, may still be running there. Otherwise, specify the correct restore record with --record',
+      });
+    }
     const failure = asError(view);
     throwIfPermanent(failure, signal);
     if (isOverdue()) throw new WardenError('unreachable', `no member responded in time: ${failure.message}`, { cause: failure });

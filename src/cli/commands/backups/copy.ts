@@ -42,20 +42,18 @@ export const definition = defineCommand({
       const { copyAsRequested } = await import('../../../backup/transfer/requested-copy.ts');
       const { skippedPlainDataText } = await import('../../../backup/transfer/missing.ts');
       const cluster = await resolveCluster(invocation, sources);
-      const { backups, segments, acceptances, skipped, skippedPlain, isIncomplete } = await copyAsRequested(
-        {
-          cluster,
-          id,
-          sources,
-          destinations,
-          areDestinationsNamed,
-          unnamedSources: storesHiddenByTo(loaded),
-          acceptLessProtection: options.acceptLessProtection,
-          rerun: (other) => repeatCommand({ ...invocation, arguments: [other] }),
-          onWarning: (message) => printNote(output, message, 'warning'),
-        },
-        context,
-      );
+      const request = {
+        cluster,
+        id,
+        sources,
+        destinations,
+        areDestinationsNamed,
+        unnamedSources: storesHiddenByTo(loaded),
+        acceptLessProtection: options.acceptLessProtection,
+        rerun: (other: string) => repeatCommand({ ...invocation, arguments: [other] }),
+        onWarning: (message: string) => printNote(output, message, 'warning'),
+      };
+      const { backups, segments, acceptances, skipped, skippedPlain, isIncomplete } = await copyAsRequested(request, context);
       for (const each of skippedPlain) printNote(output, skippedPlainDataText(each));
       for (const each of skipped) printNote(output, `${each.id} was not copied to ${each.to}, because ${each.reason}`, 'warning');
       const nothingCopied = skipped.length + skippedPlain.length === 0 && !isIncomplete ? 'nothing is missing' : 'nothing was copied';

@@ -48,11 +48,8 @@ export const definition = defineCommand({
       const listed = table(COLUMNS, usable);
       if (options.dryRun === true) return { json: { ...result, signed: [], unsigned: ids }, text: [listed, labelled('note', notes)] };
       if (!json && options.yes !== true) output.err(render([listed, labelled('note', notes)], output.errWidth));
-      await confirm(
-        invocation,
-        `sign ${count(usable.length, 'backup')}`,
-        `sign ${count(usable.length, 'backup')} of ${clusterText(cluster)} as yours?`,
-      );
+      const action = `sign ${count(usable.length, 'backup')}`;
+      await confirm(invocation, action, `${action} of ${clusterText(cluster)} as yours?`);
       const facts = { ...factContext(invocation.context, cluster), signer };
       const failed = new Set<string>();
       for (const each of usable)
