@@ -21,7 +21,7 @@ import { checksPrefix, claimKey, parseKey } from '../../format/object-keys.ts';
 import { isKnownTo, mergeSuccessions, type Succession, SUCCESSION_SCHEMA, validateSuccession } from '../../format/succession.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
 import { withStores } from '../../store/stores.ts';
-import type { Store } from '../../store/types.ts';
+import type { ObjectInfo, Store } from '../../store/types.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 
 export type StoresContext = Omit<JobContext, 'progress'>;
@@ -39,7 +39,7 @@ const PEEK_TIMEOUT_MS = 5_000;
 
 /** Reads only the facts about generations, so it is cheap enough to poll. */
 export async function listSuccessions(stores: readonly Store[], cluster: string, context: StoresContext): Promise<StoredSuccessions> {
-  const results = await Promise.all(stores.map((store) => askStore(store, context, (limited) => readFacts(store, cluster, limited))));
+  const results = await askStores(stores, context, (store, limited) => readFacts(store, cluster, limited));
   return {
     records: mergeSuccessions(results.flatMap((result) => (result instanceof Error ? [] : successionsOf(result)))),
     unreachable: results.flatMap((error, index) => (error instanceof Error ? [{ store: stores[index]!.name, error }] : [])),
@@ -60,18 +60,14 @@ export async function peekSuccessions({ name, backup }: ClusterConfig, context: 
  * Writes to each store whatever the records know beyond it. Backups of a successor are accepted from then on.
  * @param cluster the name under which this host backs the cluster up; a recovery without configuration may have used another
  */
-export function publishSuccessions(
+export async function publishSuccessions(
   stores: readonly Store[],
   cluster: string,
   records: readonly Succession[],
   context: StoresContext,
 ): Promise<readonly FactOutcome[]> {
-  return Promise.all(
-    stores.map(async (store) => {
-      const result = await askStore(store, context, (limited) => publishTo(store, cluster, records, limited));
-      return result instanceof Error ? { store: store.name, error: result } : result;
-    }),
-  );
+  const results = await askStores(stores, context, (store, limited) => publishTo(store, cluster, records, limited));
+  return results.map((result, index) => (result instanceof Error ? { store: stores[index]!.name, error: result } : result));
 }
 
 async function publishTo(store: Store, cluster: string, records: readonly Succession[], context: StoresContext): Promise<FactOutcome> {
@@ -97,17 +93,19 @@ async function readFacts(store: Store, cluster: string, context: StoresContext):
   return catalog;
 }
 
+type StoreWork<T> = (store: Store, context: StoresContext) => Promise<T>;
+
 /** @throws only when the signal aborts */
-export async function askStore<T>(
-  { name }: Store,
-  context: StoresContext,
-  work: (context: StoresContext) => Promise<T>,
-): Promise<T | Error> {
+export function askStores<T>(stores: readonly Store[], context: StoresContext, work: StoreWork<T>): Promise<(T | Error)[]> {
+  return Promise.all(stores.map((store) => askStore(store, context, work)));
+}
+
+async function askStore<T>(store: Store, context: StoresContext, work: StoreWork<T>): Promise<T | Error> {
   const limited = abortAfter(STORE_TIMEOUT_MS, context.signal);
-  const result = await work({ ...context, signal: limited }).catch(asError);
+  const result = await work(store, { ...context, signal: limited }).catch(asError);
   context.signal.throwIfAborted();
   if (!(result instanceof Error) || !isTimeUp(limited)) return result;
-  return new WardenError('store-slow', `${name} did not respond within ${STORE_TIMEOUT_MS / 1000} s`, { cause: result });
+  return new WardenError('store-slow', `${store.name} did not respond within ${STORE_TIMEOUT_MS / 1000} s`, { cause: result });
 }
 
 // Writes and reads the claims of recoveries in the stores. A store that is down never stops a recovery.
@@ -116,9 +114,7 @@ export async function askStore<T>(
 export async function publishClaim(stores: readonly Store[], cluster: string, claim: Claim, context: StoresContext): Promise<Store[]> {
   if (claim.predecessors.length === 0) return [];
   const key = claimKey(cluster, claim.successor, claim.serial);
-  const results = await Promise.all(
-    stores.map((store) => askStore(store, context, ({ signal }) => store.put(key, encodeClaim(claim), { signal }))),
-  );
+  const results = await askStores(stores, context, (store, { signal }) => store.put(key, encodeClaim(claim), { signal }));
   const hangs = (result: unknown): boolean => result instanceof WardenError && result.code === 'store-slow';
   return stores.filter((_, index) => !hangs(results[index]));
 }
@@ -129,19 +125,14 @@ export async function listClaims(
   cluster: string,
   context: StoresContext,
 ): Promise<{ readonly claims: readonly Claim[]; readonly isComplete: boolean }> {
-  const results = await Promise.all(
-    stores.map((store) =>
-      askStore(store, context, async ({ signal }) => {
-        const listed = await Array.fromAsync(store.list(checksPrefix(cluster, 'claims'), { signal }));
-        const objects = listed.filter(({ key, size }) => parseKey(key)?.type === 'claim' && size <= CLAIM_MAX_BYTES);
-        const bodies = readAhead(objects, ({ key }, reading) => store.get(key, { signal: reading, maxLength: CLAIM_MAX_BYTES }), {
-          signal,
-          bytesOf: ({ size }) => size,
-        });
-        return (await Array.fromAsync(bodies)).flatMap((body) => decodeClaim(body) ?? []);
-      }),
-    ),
-  );
+  const results = await askStores(stores, context, async (store, { signal }) => {
+    const listed = await Array.fromAsync(store.list(checksPrefix(cluster, 'claims'), { signal }));
+    const objects = listed.filter(({ key, size }) => parseKey(key)?.type === 'claim' && size <= CLAIM_MAX_BYTES);
+    const read = ({ key }: ObjectInfo, reading: AbortSignal): Promise<Buffer> =>
+      store.get(key, { signal: reading, maxLength: CLAIM_MAX_BYTES });
+    const bodies = readAhead(objects, read, { signal, bytesOf: ({ size }) => size });
+    return (await Array.fromAsync(bodies)).flatMap((body) => decodeClaim(body) ?? []);
+  });
   return {
     claims: standingClaimsOf(results.flatMap((result) => (result instanceof Error ? [] : result))),
     isComplete: results.every((result) => !(result instanceof Error)),

@@ -10,7 +10,7 @@ import { listSegments } from '../../changes/segments/segments.ts';
 import type { JobContext } from '../../context.ts';
 import type { Store } from '../../store/types.ts';
 import { poll, AGAIN } from '../../util/waiting.ts';
-import { type StoresContext, askStore } from './in-stores.ts';
+import { type StoresContext, askStores } from './in-stores.ts';
 
 export interface StoredWrite {
   readonly kind: 'backup' | 'changes';
@@ -85,15 +85,11 @@ async function readWrites(
   { cluster, clusterId }: WritesQuestion,
   context: StoresContext,
 ): Promise<{ readonly writes: readonly StoredWrite[]; readonly responding: readonly Store[] }> {
-  const results = await Promise.all(
-    stores.map((store) =>
-      askStore(store, context, async (limited) => {
-        const { backups, unreachable } = await readTrustedCatalog([store], cluster, limited);
-        if (unreachable[0] !== undefined) throw unreachable[0].error;
-        return { store, backups, segments: await listSegments(store, cluster, limited) };
-      }),
-    ),
-  );
+  const results = await askStores(stores, context, async (store, limited) => {
+    const { backups, unreachable } = await readTrustedCatalog([store], cluster, limited);
+    if (unreachable[0] !== undefined) throw unreachable[0].error;
+    return { store, backups, segments: await listSegments(store, cluster, limited) };
+  });
   const listed = results.flatMap((result) => (result instanceof Error ? [] : [result]));
   const own = listed.flatMap(({ store, backups }) =>
     backupsFor('own-reference', backups)
