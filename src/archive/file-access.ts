@@ -31,7 +31,6 @@ export async function openFile(path: string): Promise<OpenFile> {
   }
 }
 
-/** Closes the file after the work. */
 export async function withFile<Result>(path: string, work: (file: RandomAccess) => Promise<Result>): Promise<Result> {
   const file = await openFile(path);
   try {

@@ -23,7 +23,6 @@ export function acceptingNoQuorum(result: BackupResult): BackupResult {
   return { ...result, warnings: result.warnings.filter(({ code }) => code !== NO_QUORUM_WARNING) };
 }
 
-/** Returns the exit code of `backup`. */
 export function exitCodeOfBackup(result: Outcome, prune: PruneResult | Error | undefined, metricsError?: Error): number {
   if (result.suspect !== undefined) return ERRORS['verification-failed'].exit;
   if (runShortcomingsOf(result, prune).length > 0) return ERRORS.partial.exit;
@@ -52,14 +51,12 @@ export function pruneShortcomingsOf(prune: PruneResult | Error): string[] {
 /** Names only the first backup of each store, because the others usually fail for the same reason. */
 export function failedRemovalsOf({ lines, changes = [] }: Pick<PruneResult, 'lines' | 'changes'>): string[] {
   const failedLines = lines.filter(({ outcome }) => outcome === 'failed');
-  const backups = Array.from(
-    Map.groupBy(failedLines, ({ store }) => store),
-    ([store, own]) => {
-      const { id, detail = 'unknown reason' } = own[0]!;
-      const which = plural(own.length, `${id} was`, `${id} and ${own.length - 1} more were`);
-      return `backup ${which} not removed from store ${store}: ${detail}`;
-    },
-  );
+  const byStore = Map.groupBy(failedLines, ({ store }) => store);
+  const backups = Array.from(byStore, ([store, own]) => {
+    const { id, detail = 'unknown reason' } = own[0]!;
+    const which = plural(own.length, `${id} was`, `${id} and ${own.length - 1} more were`);
+    return `backup ${which} not removed from store ${store}: ${detail}`;
+  });
   const segments = changes
     .filter(({ outcome }) => outcome === 'failed')
     .map(({ store, detail = 'unknown reason' }) => `old change log segments were not removed from store ${store}: ${detail}`);

@@ -11,7 +11,6 @@ export interface StoredAuth {
   readonly roles: readonly string[];
 }
 
-/** A user with the root role. */
 export interface RootUser {
   readonly name: string;
   /** The bcrypt hash, which is empty for a user without a password. It is a function, so that no log or JSON can show it. */

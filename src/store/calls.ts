@@ -48,7 +48,6 @@ export class CallFault extends Error {
 }
 
 export interface Target {
-  /** The name of the store. */
   readonly name?: string;
   readonly requestTimeoutMs: number;
   readonly retries: number;

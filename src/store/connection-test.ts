@@ -15,7 +15,6 @@ const EMPTY_STORE_NOTE: StoreNote = { code: 'store-empty', message: 'the store i
 export interface StoreTestResult {
   readonly store: string;
   readonly location: string;
-  /** The steps that succeeded. */
   readonly done: readonly Step[];
   readonly error: ErrorDetails | undefined;
   /** The store's notes. The name is part of the JSON output. */

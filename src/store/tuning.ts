@@ -13,7 +13,6 @@ export interface Tuning {
   /** The backoff between attempts, in ms. With jitter, the actual delay is between half of this value and all of it. */
   readonly initialBackoffMs: number;
   readonly maxBackoffMs: number;
-  /** The timeout for cleaning up after a failure, in ms. */
   readonly cleanupTimeoutMs: number;
 }
 

@@ -127,10 +127,8 @@ async function detectUnconfirmedCluster(name: string, { config, logger, signal }
   const path = knownMembersPath(access);
   if (path === undefined || (await readKnownMembers(path, signal)) === undefined) return undefined;
 
-  const [{ probeCluster }, { unconfirmedError }] = await Promise.all([
-    import('../../etcd/cluster/probe.ts'),
-    import('../../etcd/cluster/known-members.ts'),
-  ]);
+  const { probeCluster } = await import('../../etcd/cluster/probe.ts');
+  const { unconfirmedError } = await import('../../etcd/cluster/known-members.ts');
   const view = await probeCluster(access, { signal, logger }).catch(() => undefined);
   signal.throwIfAborted();
   return view?.fallback === 'unconfirmed' ? unconfirmedError(access) : undefined;

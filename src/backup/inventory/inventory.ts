@@ -190,34 +190,17 @@ export interface InventoryOptions {
   readonly newestChange?: StoredChange | undefined;
 }
 
-export function inventoryOf(
-  catalog: Catalog,
-  stores: readonly string[],
-  {
-    policy,
-    maxAgeMs,
-    verification,
-    now,
-    changes,
-    clusterId,
-    newestChange,
-    limits = limitsOf(catalog.backups, undefined),
-  }: InventoryOptions,
-): BackupInventory {
+export function inventoryOf(catalog: Catalog, stores: readonly string[], options: InventoryOptions): BackupInventory {
+  const { policy, maxAgeMs, verification, now, changes, clusterId, newestChange, limits = limitsOf(catalog.backups, undefined) } = options;
   const { backups, unreachable } = catalog;
   const own = backupsOfCluster(catalog, clusterId);
   const count = (state: Backup['state']): number => backups.filter((backup) => backup.state === state).length;
   const newest = newestFor('intact', own);
-  const newestComplete = newestFor(
-    'restorable',
-    own,
-    (backup) =>
-      backup.state === 'complete' &&
-      // A store may have a different name in this configuration.
-      backup.manifest.stores.every(
-        (name) => backup.unasked.includes(name) || backup.pruned?.includes(name) === true || isRestorableFrom(name, backup),
-      ),
-  );
+  // A store may have a different name in this configuration.
+  const isAccountedFor = (backup: Backup, name: string): boolean =>
+    backup.unasked.includes(name) || backup.pruned?.includes(name) === true || isRestorableFrom(name, backup);
+  const hasAllCopies = (backup: Backup): boolean => backup.manifest.stores.every((name) => isAccountedFor(backup, name));
+  const newestComplete = newestFor('restorable', own, (backup) => backup.state === 'complete' && hasAllCopies(backup));
   const newestVerified = newestFor('restorable', own);
   const generation = generationFor(catalog, clusterId);
   const disagreement = proofHistory(catalog, generation?.id).disagreement;

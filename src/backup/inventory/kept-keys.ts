@@ -88,10 +88,8 @@ async function findLackingKeys(
   signal: AbortSignal,
 ): Promise<{ readonly source: string; readonly keys: ReadonlySet<NeededKey> }> {
   // These modules load the YAML parser, which most clusters do not need.
-  const [{ readPresentKeys }, { isLacking }] = await Promise.all([
-    import('../../platform/encryption-config.ts'),
-    import('../../kubernetes/encryption/configuration.ts'),
-  ]);
+  const { readPresentKeys } = await import('../../platform/encryption-config.ts');
+  const { isLacking } = await import('../../kubernetes/encryption/configuration.ts');
   const present = await readPresentKeys(cluster, tested.manifest.kubernetes?.configuration, signal);
   return { source: present?.source ?? '', keys: new Set(present && keys.filter((key) => isLacking(key, present.configuration))) };
 }

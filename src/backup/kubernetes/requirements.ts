@@ -114,7 +114,6 @@ function isKeptInFile({ provider }: NeededKey): boolean {
   return provider !== 'identity' && !provider.startsWith('kms');
 }
 
-/** Names the setting that selects the file. */
 function settingName(): string {
   return sandboxOf() === 'pod' ? "the Helm chart's controlPlane.encryptionConfig" : 'kubernetes.encryptionConfig';
 }
@@ -148,25 +147,19 @@ async function checkRequirements(
     collectGarbage();
   };
   collectGarbage();
-  await visitLiveKeys(
-    scanResult,
-    await openBolt(file, signal),
-    {
-      read: async (offset, length) => Buffer.from(await file.read(offset, length, signal)),
-      done: (bytes) => {
-        // Reading these bytes also allocated decompressed frames.
-        free(2 * bytes.length);
-        release(bytes);
-      },
-      scratch: createScratch(scratchDirectory, { encrypted: true }),
-      signal,
-    },
-    (key, value) => {
-      const plain = trial.take(key, value);
-      if (plain !== undefined && plain !== value) free(2 * plain.length);
-      comparison.add(key, plain);
-    },
-  );
+  const read = async (offset: number, length: number): Promise<Buffer> => Buffer.from(await file.read(offset, length, signal));
+  const done = (bytes: Buffer): void => {
+    // Reading these bytes also allocated decompressed frames.
+    free(2 * bytes.length);
+    release(bytes);
+  };
+  const db = await openBolt(file, signal);
+  const scratch = createScratch(scratchDirectory, { encrypted: true });
+  await visitLiveKeys(scanResult, db, { read, done, scratch, signal }, (key, value) => {
+    const plain = trial.take(key, value);
+    if (plain !== undefined && plain !== value) free(2 * plain.length);
+    comparison.add(key, plain);
+  });
   const keys = mergeNeededKeys(
     trial.end().map((key) => withCheckValues(key, configuration)),
     MAX_NEEDED_KEYS,

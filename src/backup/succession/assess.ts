@@ -58,7 +58,7 @@ export async function assessSuccession(
   const isRelated = (each: MemberResponse): boolean => each.clusterId === clusterId || familyIds.has(each.clusterId);
   const related = memberResponses.filter(isRelated);
   const unrelated = memberResponses.filter((each) => !isRelated(each));
-  const voters = await readMissingVoters(access, { view, endpoint: own[0]?.endpoint, records }, options, signal);
+  const voters = await readMissingVoters(access, view, { endpoint: own[0]?.endpoint, records }, options, signal);
   const disputes = await findDisputes(access, { view, unrelated, acceptedIds: options.acceptedIds ?? [] }, signal);
   signal.throwIfAborted();
   return {
@@ -130,11 +130,8 @@ async function probeContests(
 /** @returns undefined unless the cluster has fewer voters than before its restore, and than an operator has accepted */
 async function readMissingVoters(
   access: ClusterAccess,
-  {
-    view,
-    endpoint,
-    records,
-  }: { readonly view: ClusterView; readonly endpoint: string | undefined; readonly records: readonly Succession[] },
+  view: ClusterView,
+  { endpoint, records }: { readonly endpoint: string | undefined; readonly records: readonly Succession[] },
   options: AssessOptions,
   signal: AbortSignal,
 ): Promise<SuccessionState['voters']> {
@@ -165,16 +162,13 @@ export async function informSides(
   options: KeyOptions,
 ): Promise<ReadonlyMap<string, Error>> {
   const failures = new Map<string, Error>();
-  await Promise.all(
-    sides
-      .filter(({ clusterId, quorum }) => quorum !== false && uninformed.includes(clusterId))
-      .map(({ clusterId, members }) => {
-        const endpoints = members.map(({ endpoint }) => endpoint);
-        return writeSuccessions(accessThrough(access, endpoints), clusterId, records, options).catch(
-          (error: unknown) => void failures.set(clusterId, asError(error)),
-        );
-      }),
-  );
+  const writable = sides.filter(({ clusterId, quorum }) => quorum !== false && uninformed.includes(clusterId));
+  const writes = writable.map(async ({ clusterId, members }) => {
+    const endpoints = members.map(({ endpoint }) => endpoint);
+    const write = writeSuccessions(accessThrough(access, endpoints), clusterId, records, options);
+    await write.catch((error: unknown) => void failures.set(clusterId, asError(error)));
+  });
+  await Promise.all(writes);
   options.signal.throwIfAborted();
   return failures;
 }

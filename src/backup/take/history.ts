@@ -206,7 +206,6 @@ function comparableBackups({ backups }: Catalog, generationId: string): Backup[]
 }
 
 export interface LagInput {
-  /** The revision of the member's snapshot. */
   readonly revision: bigint;
   readonly status: Pick<MemberStatus, 'memberId' | 'name' | 'leader' | 'raftIndex' | 'raftAppliedIndex' | 'balanced'>;
   readonly view: Pick<ClusterView, 'members' | 'voters'>;

@@ -26,7 +26,6 @@ import { rulesDigestOf } from '../cleanup/rules-digest.ts';
 
 export interface UnpublishedBackup {
   readonly manifest: Manifest;
-  /** Undefined if the backup is not signed. */
   readonly signer: Signer | undefined;
   /** The key of the data object. */
   readonly key: string;

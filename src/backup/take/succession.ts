@@ -25,10 +25,8 @@ export async function learnSuccessions(
   const clusterId = hex(view.clusterId);
   const known = generationFor(catalog, clusterId)?.clusterId ?? clusterId;
   if (known === clusterId && view.strays.every((stray) => stray.clusterId === view.clusterId)) return catalog;
-  const [{ assessStored }, { publishSuccessions }] = await Promise.all([
-    import('../succession/with-catalog.ts'),
-    import('../succession/in-stores.ts'),
-  ]);
+  const { assessStored } = await import('../succession/with-catalog.ts');
+  const { publishSuccessions } = await import('../succession/in-stores.ts');
   const { records } = await assessStored(cluster, view, catalog, context);
   const learned = withSuccessions(catalog, records);
   if (learned !== catalog) await publishSuccessions(stores, cluster.name, records, context);
@@ -44,7 +42,6 @@ export function supersededWarning(catalog: Catalog, view: ClusterView): string |
 export interface Relatives {
   /** The configured endpoints of each other cluster that took part in a recovery with this one, and is not superseded. */
   readonly endpoints: readonly (readonly string[])[];
-  /** Whether this cluster is superseded. */
   readonly isSuperseded: boolean;
 }
 

@@ -128,7 +128,6 @@ export async function upload(
 
 export interface PublishOptions {
   readonly manifest: Manifest;
-  /** Undefined if the backup is not signed. */
   readonly signer: Signer | undefined;
   readonly key: string;
   readonly stores: readonly Store[];

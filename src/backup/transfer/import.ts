@@ -200,18 +200,8 @@ async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context
     const sha256 = plain.trailer && file.size === size ? encoded.plainSha256 : await hashFile(path, signal);
     const origin = { name: sanitizeText(basename(path)), sha256, modified: mtime.toISOString(), members: members.length };
     const imported = dated.undated ? { ...origin, undated: true as const } : origin;
-    const manifest = composeImportManifest(
-      request,
-      dated.time,
-      scanResult,
-      { ...encoded, databaseSha256 },
-      {
-        id,
-        stores: stores.map(({ name }) => name),
-        imported,
-        totalMs: performance.now() - started,
-      },
-    );
+    const run = { id, stores: stores.map(({ name }) => name), imported, totalMs: performance.now() - started };
+    const manifest = composeImportManifest(request, dated.time, scanResult, { ...encoded, databaseSha256 }, run);
     uploads.accept();
     const publishing = { manifest, signer, key, stores: destinations.ready, logger, signal, progress };
     const results = destinations.results(await publishEach(earlyUploads ?? startUploads(), publishing));

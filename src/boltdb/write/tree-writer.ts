@@ -160,7 +160,6 @@ export class TreeWriter {
     this.#copiedLeaf = undefined;
   }
 
-  /** Records the last key of a leaf. */
   #recordLastKey(bytes: Buffer, at: number, length: number): void {
     if (length > this.#lastKey.length) this.#lastKey = Buffer.alloc(2 * length);
     bytes.copy(this.#lastKey, 0, at, at + length);

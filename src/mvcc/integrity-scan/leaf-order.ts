@@ -14,21 +14,18 @@ import type { PageScanner } from './page-scanner.ts';
 /** The walk creates about 100 bytes of garbage per leaf, and V8 treats half of it as long-lived. */
 const GC_INTERVAL_LEAVES = 2 ** 17;
 
+interface OrderOptions extends Pick<TreeVisitor, 'onCleared'> {
+  readonly signal: AbortSignal;
+  readonly freeMemory?: (() => void) | undefined;
+}
+
 /**
  * Checks the entire structure, and the records of leaves that the file-order pass did not summarize.
  * @returns the leaves of bucket `key` in key order, as numbers in `scan.leaves`
  * @throws WardenError `bolt-damaged`, `not-etcd`
  */
-export async function orderLeaves(
-  db: Bolt,
-  scan: PageScanner,
-  reader: LeafReader,
-  {
-    signal,
-    freeMemory,
-    onCleared,
-  }: { readonly signal: AbortSignal; readonly freeMemory?: (() => void) | undefined } & Pick<TreeVisitor, 'onCleared'>,
-): Promise<Uint32Array> {
+export async function orderLeaves(db: Bolt, scan: PageScanner, reader: LeafReader, options: OrderOptions): Promise<Uint32Array> {
+  const { signal, freeMemory, onCleared } = options;
   const { leaves, records } = scan;
   const { pageSize, order, highWater } = db.meta;
   const littleEndian = order.name === 'little-endian';

@@ -76,9 +76,7 @@ export interface LeafGroup {
 export interface ScannedLeaf {
   /** The offset of its page in the bytes of the group. */
   readonly at: number;
-  /** The main revision of its last record. */
   readonly lastMain: number;
-  /** The number of its first record. */
   readonly firstRecord: number;
   readonly size: number;
   /** The CRC32C and total length of its records, as computed during the scan, not from the bytes just read. */

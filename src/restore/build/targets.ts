@@ -107,14 +107,8 @@ export function resolveMembers(options: MemberOptions): ResolvedMembers {
   const { advertised } = options;
   const given = [...new Set(options.members.flatMap((names) => names.split(/[,\r\n]+/)).flatMap((name) => name.trim() || []))];
   const only = given.length === 1 && given[0] !== 'all' ? given[0]! : DEFAULT_NAME;
-  const initialCluster = parseInitialCluster(
-    options.initialCluster ??
-      (advertised ?? DEFAULT_PEER_URL)
-        .split(/[\s,]+/)
-        .filter(Boolean)
-        .map((url) => `${only}=${url}`)
-        .join(','),
-  );
+  const peerUrls = (advertised ?? DEFAULT_PEER_URL).split(/[\s,]+/).filter(Boolean);
+  const initialCluster = parseInitialCluster(options.initialCluster ?? peerUrls.map((url) => `${only}=${url}`).join(','));
   const all = [...initialCluster.keys()];
   // A member can be called `all` too.
   const isEveryMember = given.includes('all') && !initialCluster.has('all');

@@ -21,10 +21,8 @@ export async function* readSourceKeys(
   neededSuffix?: Buffer,
 ): AsyncGenerator<SideKey, void, undefined> {
   context.progress({ step: 'look', message: 'searching the keys' });
-  const [{ mayHaveKeySuffix, openData }, { snapshotSide }] = await Promise.all([
-    import('../preview/open-data.ts'),
-    import('../../inspect/diff.ts'),
-  ]);
+  const { mayHaveKeySuffix, openData } = await import('../preview/open-data.ts');
+  const { snapshotSide } = await import('../../inspect/diff.ts');
   const path = 'member' in selector ? databaseOf({ dataDir: selector.member.path }) : source.name;
   const stores = { ...inputs, changeStores: inputs.changeStores ?? inputs.stores, store };
   const location = chosen?.recoveryPoint ?? source.backup ?? { path };

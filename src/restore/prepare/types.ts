@@ -35,7 +35,6 @@ export interface MemberSelector {
 /** The options of a restore, as the user gave them. */
 export interface RestoreOptions
   extends LocationOptions, Pick<BuildRequest, 'acceptSuspect' | 'attempt' | 'builder' | 'etcdutl' | 'replace'> {
-  /** A file, a member's data directory, or a backup selector. */
   readonly source: FileSelector | MemberSelector | BackupSelector;
   /** Read only from the store with this name. */
   readonly store: string | undefined;

@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib';
 import type { BlobItem, BlobPrefix } from '@azure/storage-blob';
 import { WardenError } from '../../errors.ts';
-import { CallFault } from '../calls.ts';
+import { CallFault, type CallSettings } from '../calls.ts';
 import { compareKeys, validPrefix } from '../keys.ts';
 import type { Slot } from '../limiter.ts';
 import { alreadyExists } from '../object-errors.ts';
@@ -148,17 +148,10 @@ export function metadataOf({ crc32 }: SentBlob): Record<string, string> {
 /** Undefined when the blob does not exist. */
 export async function headBlob(container: Container, key: string, { signal }: CallOptions, slot?: Slot): Promise<Head | undefined> {
   const name = container.nameOf(key);
+  const what = `HEAD of ${key}`;
+  const settings: CallSettings = { signal, slot, expects: ['missing'], isListed: (inner) => isListed(container, key, inner) };
   try {
-    const found = await container.call(
-      `HEAD of ${key}`,
-      (client, abortSignal) => client.getBlobClient(name).getProperties({ abortSignal }),
-      {
-        signal,
-        slot,
-        expects: ['missing'],
-        isListed: (inner) => isListed(container, key, inner),
-      },
-    );
+    const found = await container.call(what, (client, abortSignal) => client.getBlobClient(name).getProperties({ abortSignal }), settings);
     const { immutabilityPolicyExpiresOn: until, immutabilityPolicyMode: mode = 'policy' } = found;
     return {
       key,

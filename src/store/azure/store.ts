@@ -88,15 +88,12 @@ async function deleteBlob(container: Container, versions: OldVersions, key: stri
   const { lock } = head;
   if (lock !== undefined && (lock.until === undefined || lock.until.getTime() > Date.now())) return { outcome: 'kept', ...lock };
   let attempts = 0;
+  const attempt: Attempt<unknown> = (client, abortSignal) => {
+    attempts++;
+    return client.getBlobClient(name).delete({ abortSignal });
+  };
   try {
-    await container.call(
-      `DELETE of ${key}`,
-      (client, abortSignal) => {
-        attempts++;
-        return client.getBlobClient(name).delete({ abortSignal });
-      },
-      { signal, expects: ['missing', 'leased', 'immutable', 'permanent'] },
-    );
+    await container.call(`DELETE of ${key}`, attempt, { signal, expects: ['missing', 'leased', 'immutable', 'permanent'] });
   } catch (error) {
     if (!(error instanceof CallFault)) throw error;
     const { diagnosis, cause } = error;

@@ -68,18 +68,9 @@ export function openVersions(container: Container, containerName: string): Versi
       );
       return legalHold === true || (until?.getTime() ?? 0) > Date.now();
     },
-    undeleteCommand: (key) =>
-      command(
-        'az',
-        'storage',
-        'blob',
-        'undelete',
-        '--account-name',
-        account,
-        '--container-name',
-        containerName,
-        '--name',
-        container.nameOf(key),
-      ),
+    undeleteCommand(key) {
+      const location = ['--account-name', account, '--container-name', containerName];
+      return command('az', 'storage', 'blob', 'undelete', ...location, '--name', container.nameOf(key));
+    },
   };
 }

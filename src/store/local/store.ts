@@ -109,6 +109,33 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
     yield* readBlocks(at, validKey(key), range, signal);
   }
 
+  async function check(neededBytes: number): Promise<void> {
+    const at = await prepareRoot();
+    const directory = join(at, TEMPORARY_DIRECTORY);
+    // Only the kernel knows about read-only mounts, ACLs and security modules.
+    await requireAccess(directory, constants.W_OK | constants.X_OK);
+    const limits = await probeLimitations(directory, path);
+    const isFirstReport = limits !== undefined && (await stateFile?.isNew(limits.message)) !== false;
+    // With `expireAfter`, another job removes the backups by design.
+    const lost = config.expireAfterMs === undefined ? await presence?.lost(at) : undefined;
+    notes = [...(lost ?? []), ...((await presence?.covered(at)) ?? []), ...(isFirstReport ? [limits] : [])];
+    await requireHeadroom(path, 'store', neededBytes);
+    const free = await readNearestFreeBytes(directory);
+    if (free !== undefined && free < neededBytes) throw diskFull(path, free, neededBytes);
+  }
+
+  async function put(key: string, body: Buffer, signal: AbortSignal): Promise<StoredObject> {
+    signal.throwIfAborted();
+    // A stuck process could delete the backup after the hold has succeeded.
+    if (isHold(key)) await requireModifiable(signal);
+    const at = await prepareToWrite(key);
+    // Manifests, holds and results are tiny, and must be possible on a disk that is short of space.
+    if (isInChangeLog(key)) await requireHeadroom(path, 'store', body.length);
+    const stored = await withTemporaryDirectory(at, validKey(key), (directory) => writeSmall(at, directory, key, body, signal));
+    await presence?.added(at, key);
+    return stored;
+  }
+
   return {
     name: config.name,
     kind: 'local',
@@ -123,25 +150,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
 
     requireModifiable,
 
-    check: (neededBytes, { signal }) =>
-      guarded(
-        async () => {
-          const at = await prepareRoot();
-          const directory = join(at, TEMPORARY_DIRECTORY);
-          // Only the kernel knows about read-only mounts, ACLs and security modules.
-          await requireAccess(directory, constants.W_OK | constants.X_OK);
-          const limits = await probeLimitations(directory, path);
-          const isFirstReport = limits !== undefined && (await stateFile?.isNew(limits.message)) !== false;
-          // With `expireAfter`, another job removes the backups by design.
-          const lost = config.expireAfterMs === undefined ? await presence?.lost(at) : undefined;
-          notes = [...(lost ?? []), ...((await presence?.covered(at)) ?? []), ...(isFirstReport ? [limits] : [])];
-          await requireHeadroom(path, 'store', neededBytes);
-          const free = await readNearestFreeBytes(directory);
-          if (free !== undefined && free < neededBytes) throw diskFull(path, free, neededBytes);
-        },
-        signal,
-        neededBytes,
-      ),
+    check: (neededBytes, { signal }) => guarded(() => check(neededBytes), signal, neededBytes),
 
     probeIsExposed: async ({ signal }) =>
       config.readable !== true && guarded(async () => probeIsExposed(join(await prepareRoot(), TEMPORARY_DIRECTORY)), signal),
@@ -154,22 +163,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
 
     identifyDirectory: (below, { signal }) => guarded(() => identifyDirectory(join(path, below)), signal),
 
-    put: (key, body, { signal }) =>
-      guarded(
-        async () => {
-          signal.throwIfAborted();
-          // A stuck process could delete the backup after the hold has succeeded.
-          if (isHold(key)) await requireModifiable(signal);
-          const at = await prepareToWrite(key);
-          // Manifests, holds and results are tiny, and must be possible on a disk that is short of space.
-          if (isInChangeLog(key)) await requireHeadroom(path, 'store', body.length);
-          const stored = await withTemporaryDirectory(at, validKey(key), (directory) => writeSmall(at, directory, key, body, signal));
-          await presence?.added(at, key);
-          return stored;
-        },
-        signal,
-        body.length,
-      ),
+    put: (key, body, { signal }) => guarded(() => put(key, body, signal), signal, body.length),
 
     async upload(key, source, options) {
       const work = (): Promise<StoredObject> =>

@@ -160,15 +160,9 @@ function sendUnsignedOverTls(client: S3Client, service: Service): void {
   client.middlewareStack.add(
     (next) => (args) => {
       const { request } = args as { request?: { protocol?: string; method?: string; body?: unknown; headers?: Record<string, string> } };
-      if (
-        service.unsigned &&
-        request?.protocol === 'https:' &&
-        request.method === 'PUT' &&
-        Buffer.isBuffer(request.body) &&
-        request.headers !== undefined
-      ) {
+      const isUploadOverTls = request?.protocol === 'https:' && request.method === 'PUT' && Buffer.isBuffer(request.body);
+      if (service.unsigned && isUploadOverTls && request.headers !== undefined)
         request.headers['x-amz-content-sha256'] = 'UNSIGNED-PAYLOAD';
-      }
       return next(args);
     },
     { step: 'build', name: 'sendUnsignedOverTls' },

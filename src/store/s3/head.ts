@@ -7,7 +7,7 @@ import { alreadyExists } from '../object-errors.ts';
 import type { Slot } from '../limiter.ts';
 import type { CallOptions, ObjectInfo, StoredObject, StoreReadOptions } from '../types.ts';
 import { wait } from '../../util/waiting.ts';
-import type { Bucket } from './bucket.ts';
+import type { Attempt, Bucket } from './bucket.ts';
 import { CallFault } from '../calls.ts';
 
 export interface Head extends ObjectInfo {
@@ -38,18 +38,11 @@ export async function headObject(
   slot?: Slot,
 ): Promise<Head | undefined> {
   const input = { ...bucket.toUse(key), VersionId: version };
+  const attempt: Attempt<HeadObjectOutput> = (send, { checksum }) =>
+    send(new HeadObjectCommand({ ...input, ...(checksum === 'crc32' ? { ChecksumMode: 'ENABLED' } : {}) }));
+  const isListed = version === undefined ? (inner: AbortSignal): Promise<boolean> => bucket.isListed(key, inner) : undefined;
   try {
-    const head = await bucket.call(
-      `HEAD of ${key}`,
-      (send, { checksum }) => send(new HeadObjectCommand({ ...input, ...(checksum === 'crc32' ? { ChecksumMode: 'ENABLED' } : {}) })),
-      {
-        signal,
-        slot,
-        expects: ['missing'],
-        bodyless: true,
-        isListed: version === undefined ? (inner) => bucket.isListed(key, inner) : undefined,
-      },
-    );
+    const head = await bucket.call(`HEAD of ${key}`, attempt, { signal, slot, expects: ['missing'], bodyless: true, isListed });
     const checksum = crcOf(head.ChecksumCRC32);
     const isComposite = head.ChecksumType === 'COMPOSITE' || head.ChecksumCRC32?.includes('-') === true;
     return {

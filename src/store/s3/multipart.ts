@@ -14,12 +14,12 @@ import { parseKey } from '../../format/object-keys.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { CallFault, type CallSettings } from '../calls.ts';
-import { createObject } from '../create.ts';
+import { createObject, type Creation } from '../create.ts';
 import { uploadInParts } from '../part-upload.ts';
 import { PROBE_KEY, probeRequestSize, type RequestSizeOptions } from '../request-size.ts';
 import type { GrowingFile, StoredObject, StoreNote, UploadOptions } from '../types.ts';
 import { UploadWatch } from '../upload-watch.ts';
-import type { Bucket } from './bucket.ts';
+import type { Attempt, Bucket } from './bucket.ts';
 import { compositeOf, findObject, refuseExisting, type SentObject } from './head.ts';
 import { type BodyChecksum, checksumOf, confirmOrRemove, isReceiptFor, putObject } from './put.ts';
 import { rejectsOverwrites } from './service-features.ts';
@@ -135,21 +135,16 @@ const COMPLETE_TIMEOUT_FACTOR = 3;
 /** @throws WardenError `object-exists` if another writer created the object first */
 async function completeUpload(bucket: Bucket, { key, id, parts }: Upload, sent: SentObject, signal: AbortSignal): Promise<void> {
   const input = { ...bucket.toUse(key), UploadId: id, MultipartUpload: { Parts: parts } };
-  const call = (isDone: (signal: AbortSignal, isSafe: boolean) => Promise<boolean>): Promise<void> =>
-    bucket.call(
-      `completion of ${key}`,
-      async (send, service, inner) => {
-        const isConditional = service.conditional && service.lacksConditionalCompletion !== true;
-        if (await isDone(inner, isConditional && rejectsOverwrites(service))) return;
-        await send(new CompleteMultipartUploadCommand({ ...input, ...(isConditional ? { IfNoneMatch: '*' } : {}) }));
-      },
-      {
-        signal,
-        uses: { conditional: true },
-        deadlineMs: COMPLETE_TIMEOUT_FACTOR * bucket.requestTimeoutMs,
-        expects: ['changed', 'immutable', 'no-parts', 'missing'],
-      },
-    );
+  const deadlineMs = COMPLETE_TIMEOUT_FACTOR * bucket.requestTimeoutMs;
+  const call: Creation['call'] = (isDone) => {
+    const attempt: Attempt<void> = async (send, service, inner) => {
+      const isConditional = service.conditional && service.lacksConditionalCompletion !== true;
+      if (await isDone(inner, isConditional && rejectsOverwrites(service))) return;
+      await send(new CompleteMultipartUploadCommand({ ...input, ...(isConditional ? { IfNoneMatch: '*' } : {}) }));
+    };
+    const expects = ['changed', 'immutable', 'no-parts', 'missing'] as const;
+    return bucket.call(`completion of ${key}`, attempt, { signal, uses: { conditional: true }, deadlineMs, expects });
+  };
   await createObject({ location: bucket.location, key, find: (options) => findObject(bucket, sent, options), call }, signal);
 }
 

@@ -50,7 +50,6 @@ export interface ProofSubject {
   readonly compactRevision: bigint;
   /** The number of voters that can be queried from this host, including those that are down. */
   readonly voters: number;
-  /** The total number of voters in the cluster. */
   readonly allVoters: number;
   /** The member that streamed the snapshot; undefined if a load balancer chose it. */
   readonly source: string | undefined;
@@ -99,7 +98,6 @@ function isMajority({ allVoters }: ProofSubject, members: readonly unknown[]): b
   return members.length * 2 > allVoters;
 }
 
-/** The largest group with equal hashes. */
 function largestMatchingGroup(responses: readonly HashResponse[]): readonly HashResponse[] {
   const groups = Map.groupBy(responses, ({ hash }) => `${hash.hash} ${compactedTo(hash)}`);
   return [...groups.values()].toSorted((a, b) => b.length - a.length)[0] ?? [];

@@ -74,26 +74,20 @@ export async function withVerified<Result>(
     let at = 0;
     const onBlock = (block: Buffer): void => scan.write(block);
     const build = file.anyOrder === true ? source.buildInto : undefined;
-    const readInto = (): Promise<DatabaseRead> =>
-      source.readInto(
-        {
-          ahead: file.ahead,
-          write(block) {
-            const writing = file.write(at, block);
-            at += block.length;
-            scan.write(block);
-            return writing;
-          },
-          async restart() {
-            await scan.close();
-            scan = await startScan();
-            at = 0;
-            await file.clear();
-          },
-        },
-        signal,
-      );
-    const read = build === undefined ? await readInto() : await buildAndRead(build, file, onBlock, signal);
+    function write(block: Buffer): void | Promise<void> {
+      const writing = file.write(at, block);
+      at += block.length;
+      scan.write(block);
+      return writing;
+    }
+    async function restart(): Promise<void> {
+      await scan.close();
+      scan = await startScan();
+      at = 0;
+      await file.clear();
+    }
+    const sink = { ahead: file.ahead, write, restart };
+    const read = build === undefined ? await source.readInto(sink, signal) : await buildAndRead(build, file, onBlock, signal);
     progress({ step: 'check', message: `proving ${source.name}` });
     const scanned = await scan.finish(file.access(read.databaseBytes), signal);
     // Use a separate accessor, because a read invalidates the previous buffer of the same accessor.

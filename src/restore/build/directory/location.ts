@@ -179,16 +179,14 @@ async function resolveDirectory(path: string, kind: Kind): Promise<string> {
   if (found?.isSymbolicLink() === true)
     throw refused(`the ${kind} ${path} is a dangling symbolic link`, 'create the directory that the link points to, or remove the link');
   const parent = dirname(path);
-  return join(
-    await readTrustedPath(parent).catch((error: unknown) => {
-      if (error instanceof WardenError) throw error;
-      throw refused(
-        `cannot access the parent directory ${parent} of the ${kind} ${path}: ${asError(error).message}`,
-        command('mkdir', '-p', parent),
-      );
-    }),
-    basename(path),
-  );
+  const realParent = await readTrustedPath(parent).catch((error: unknown) => {
+    if (error instanceof WardenError) throw error;
+    throw refused(
+      `cannot access the parent directory ${parent} of the ${kind} ${path}: ${asError(error).message}`,
+      command('mkdir', '-p', parent),
+    );
+  });
+  return join(realParent, basename(path));
 }
 
 function notReadable(kind: Kind, path: string): (error: unknown) => never {

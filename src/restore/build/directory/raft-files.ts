@@ -73,14 +73,8 @@ export function encodeWal(
   if (members.length === 0) return Buffer.concat(frames);
   append(HARD_STATE, Buffer.concat([numberField(1, TERM), numberField(2, members[0]?.id ?? 0n), numberField(3, members.length)]));
   if (!hasSnapshot) return Buffer.concat(frames);
-  append(
-    SNAPSHOT,
-    Buffer.concat([
-      numberField(1, members.length),
-      numberField(2, TERM),
-      ...(confStateInWal ? [bytesField(3, encodeConfState(cluster, minor))] : []),
-    ]),
-  );
+  const confState = confStateInWal ? [bytesField(3, encodeConfState(cluster, minor))] : [];
+  append(SNAPSHOT, Buffer.concat([numberField(1, members.length), numberField(2, TERM), ...confState]));
   return Buffer.concat(frames);
 }
 

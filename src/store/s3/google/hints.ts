@@ -36,7 +36,6 @@ export function permissionName(config: BucketConfig, permission: string): string
   return isAtGoogle(config) ? (PERMISSIONS[permission] ?? SETTINGS_PERMISSION) : permission;
 }
 
-/** Describes a fault of a `gs://` store. */
 export function describeGoogleFault(config: GsStoreConfig, diagnosis: Diagnosis, response: string): FaultText {
   const hint = googleHintFor(config, diagnosis);
   switch (diagnosis.fault) {
