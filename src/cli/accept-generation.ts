@@ -113,8 +113,6 @@ async function acceptWith(
   return record(json);
 }
 
-// The parts of `accept-cluster` that follow a recovery: the choice between two clusters, and the size of the new one.
-
 export async function acceptVoters({ context }: Invocation, settings: ClusterConfig, given: string): Promise<CommandResult> {
   const { signal, logger } = context;
   if (!/^\d+$/.test(given))

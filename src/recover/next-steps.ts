@@ -282,8 +282,6 @@ export function newHostCommands({ here, lost, hasEndpoint }: NewHostOptions): St
   ];
 }
 
-// What `recover` says about the earlier attempts on this host. Pure.
-
 /**
  * `--undo` takes back one run. A new recovery reaches any earlier data, whichever command has moved it aside.
  * @returns one sentence with a command for each such version, the oldest first

@@ -320,8 +320,6 @@ export function newestBackupIn({ inputs: { catalog } }: RecoverContext): string 
   return catalog && newestAcceptedBackup(catalog)?.id;
 }
 
-// Chooses the revision at which a recovered cluster starts. Pure.
-
 export interface Revisions {
   /** That of the source, or an estimate if a raft log has yet to be applied. */
   readonly source: bigint;

@@ -45,7 +45,5 @@ export class Semaphore {
 /** @returns a function that returns a separate semaphore for each name */
 export function semaphoresByName(count: number): (name: string) => Semaphore {
   const known = new Map<string, Semaphore>();
-  return (name) => {
-    return getOrCreate(known, name, () => new Semaphore(count));
-  };
+  return (name) => getOrCreate(known, name, () => new Semaphore(count));
 }

@@ -2,7 +2,7 @@
 import { backupsFor, newestFor } from '../../catalog/choice.ts';
 import { absenceText } from '../../catalog/find.ts';
 import type { Mismatch } from '../../catalog/generations/mismatch.ts';
-import { generationFor } from '../../catalog/generations/owner.ts';
+import { backupsOfCluster, generationFor } from '../../catalog/generations/owner.ts';
 import { otherRestoreChoiceOf } from '../../catalog/restore-latest.ts';
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import { memberText } from '../../util/names.ts';
@@ -14,7 +14,6 @@ import { drillsOn, failedDrill, type DrillRecord } from '../../verify/drill-summ
 import { proofHistory } from '../../verify/proof/history.ts';
 import { catalogNotes } from '../output/backups.ts';
 import { colored, labelled, type Text } from '../output/text.ts';
-import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 import { hex } from '../../etcd/ids.ts';
 
 type Protection = ReturnType<typeof protectionOf>;

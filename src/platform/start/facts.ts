@@ -244,8 +244,7 @@ async function readAccount(unit: Properties, signal: AbortSignal): Promise<Pick<
   return { ...none, account: { name, uid, gid: group === undefined ? gid : ids[0]!, groups: all } };
 }
 
-// Reads the certificates and keys that etcd loads when it starts.
-
+/** Reads the certificates and keys that etcd loads when it starts. */
 async function readTlsFileFacts(launch: Launch, account: Account | undefined, signal: AbortSignal): Promise<TlsFileFacts[]> {
   const files = launch.tlsFiles ?? {};
   const used = Object.entries(files).filter(([flag]) => usesTls(launch, flag.startsWith('peer-') ? 'peer' : 'client'));

@@ -120,8 +120,6 @@ export const definition = defineCommand({
   },
 });
 
-// Summarizes the backups of one cluster, for the overview of all clusters.
-
 interface Listing {
   readonly catalog: Catalog;
   readonly settings: ClusterConfig | undefined;
@@ -131,6 +129,7 @@ interface Listing {
   readonly nowMs: number;
 }
 
+/** Summarizes the backups of one cluster, for the overview of all clusters. */
 export function listSummaryOf({ catalog, settings, notes, absence, nowMs }: Listing): ClusterSummary {
   const { backups, unreachable } = catalog;
   const isOff = settings?.backup.enabled === false;
