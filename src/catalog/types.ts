@@ -76,6 +76,7 @@ export interface Backup {
   readonly nextBaseFor?: readonly string[];
   /** The backup has a signature outside `manifest`, such as from `sign`. Signatures are verified only if there are trusted keys. */
   readonly signedLater?: true;
+  /** The reason for the hold. */
   readonly held: string | undefined;
   readonly suspect: string | undefined;
   /** The checks that decide `held` and `suspect`, newest first. They are about the backup, not one copy. Absent if there are none. */
@@ -180,6 +181,7 @@ export interface Catalog {
   readonly facts: readonly GenerationFact[];
   /** Newest first. */
   readonly drills: readonly RecordedDrill[];
+  /** The digest of the address of each listed store, by its name. */
   readonly addresses: ReadonlyMap<string, string>;
   readonly anomalies: readonly Anomaly[];
   readonly leftovers: readonly Leftover[];

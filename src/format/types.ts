@@ -144,6 +144,7 @@ export interface StoredFiles {
   readonly paths: readonly string[];
   /** The paths of the CA keys among the files. Absent if there are none, and in old manifests. */
   readonly caKeys?: readonly string[];
+  /** Includes directories and links. */
   readonly count: number;
   /** The total size of the files' content. */
   readonly plainBytes: number;
@@ -333,6 +334,7 @@ export interface Succession {
   }[];
   /** The members that the operator declared lost. */
   readonly lost: readonly string[];
+  /** Those of the predecessor. */
   readonly voters: number;
   /** The predecessor kept its quorum during the recovery. */
   readonly contested?: true;

@@ -60,6 +60,7 @@ export interface KeyRange {
   readonly to?: Buffer | undefined;
 }
 
+/** The keys of a snapshot, in byte order. */
 export interface KeyDirectory {
   /** That of the snapshot's file. */
   readonly isRemote?: boolean | undefined;

@@ -47,7 +47,7 @@ export interface Replacement {
   readonly original: readonly MemberAddresses[];
 }
 
-// For example, the backup lists only m1, and m2 and m3 have joined since. A restore of m1 alone leaves them a quorum, so two
+// Suppose that the backup lists only m1, and m2 and m3 have joined since. A restore of m1 alone leaves them a quorum, so two
 // clusters accept writes. A plan therefore restores all three if the cluster runs, and otherwise keeps m2 and m3 stopped.
 
 /** @returns the members for a plan that names none, or undefined to keep those of the backup */

@@ -11,6 +11,7 @@ import { factsOfKind, type GenerationFact } from './facts.ts';
 /** What `restore` or `recover` has given a cluster. */
 export interface RestoredData {
   readonly recordedMs: number;
+  /** The revision at which the cluster starts. */
   readonly revision: bigint;
   /** The same before a bump. */
   readonly sourceRevision: bigint;

@@ -89,6 +89,7 @@ export class Uploads {
     return missing.length === 0 ? undefined : missing.reduce((a, b) => (a < b ? a : b));
   }
 
+  /** A segment counts once it has reached its first store. */
   get lastUploaded(): Segment | undefined {
     return this.#lastUploaded;
   }

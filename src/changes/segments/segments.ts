@@ -127,6 +127,7 @@ function byFirst(a: RevisionRange, b: RevisionRange): number {
 }
 
 export interface StoredSegment extends Segment {
+  /** In configuration order. */
   readonly stores: readonly string[];
 }
 

@@ -16,6 +16,7 @@ import type { GetInvocation } from './flags.ts';
 import { applyCommand, getCommand, type GetVariant, overwriteText, targetArgs } from './get-command.ts';
 import { type InspectedSnapshot, isPut, type Sources } from './shared.ts';
 
+/** All searches of one instance share one deadline. */
 export class DeletionHints {
   readonly #invocation: GetInvocation;
   readonly #search: DeletionSearch;

@@ -54,6 +54,7 @@ export interface LeaderContext extends Pick<ClusterContext, 'clock' | 'logger' |
 const EMPTY_HISTORY: LeaderHistory = { last: undefined, changes: [] };
 
 const RETENTION_MS = 7 * DAY_MS;
+/** Limits the size of the state file. */
 const MAX_CHANGES = 500;
 /** More changes per hour than a rolling restart causes. */
 const WARNING_CHANGES_PER_HOUR = 4;

@@ -8,6 +8,7 @@ import { Groups } from '../summary.ts';
 import { type Levels, type Origin, originOf, Origins } from './origin.ts';
 
 export interface Written {
+  /** Includes deletions. */
   readonly writes: number;
   /** The size of the keys and values, which is how much the database history grew. */
   readonly bytes: number;

@@ -164,6 +164,7 @@ type Records =
   | { readonly kind: 'member'; readonly access: ClusterAccess; readonly endpoint: string }
   /** A backup, with or without the change log after it. `branch` is equal for those that were checked to continue each other. */
   | { readonly kind: 'stored'; readonly branch: string; readonly salt: string; readonly fingerprints: readonly string[] }
+  /** `reason` completes "because ...". */
   | { readonly kind: 'unreadable'; readonly reason: string };
 
 /** A history that has yet to be compared. */
