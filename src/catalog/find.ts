@@ -2,7 +2,6 @@
 import { hostFileNoteOf } from '../config/load/default-file.ts';
 import { refused, WardenError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
-import { parseKey } from '../format/object-keys.ts';
 import { clusterText } from '../util/names.ts';
 import { shortList } from '../util/words.ts';
 import { command } from '../util/quote.ts';
@@ -12,6 +11,7 @@ import { backupsFor, countsFor, excludingMarkOf, MARKS, newestFor } from './choi
 import { requireLatestWithData } from './generations/emptied.ts';
 import { acceptedAlternativeTo, requireSignedMarks, unacceptedError } from './latest-checks.ts';
 import type { Backup, Catalog } from './types.ts';
+import { unsignedBackups } from './unsigned.ts';
 
 /** The maximum number of candidates listed in an error. */
 const MAX_LISTED_CANDIDATES = 5;
@@ -102,18 +102,6 @@ function requireSigned(catalog: Catalog, reference: string): void {
   throw new WardenError('not-signed', `${id} is not signed by a key in signing.trusted`, {
     hint: `if you know that this backup is yours, accept it for one command, as in \`${command('etcd-warden', 'restore', id, '--accept-unsigned', '--plan')}\`, or permanently with \`${command('etcd-warden', 'sign', id)}\`${hostFileNoteOf(catalog.trust)}`,
   });
-}
-
-export function idOfManifest(key: string): string | undefined {
-  const parsed = parseKey(key);
-  return parsed?.type === 'manifest' ? parsed.id : undefined;
-}
-
-/** Returns the IDs of backups that are ignored because no trusted key has signed them. */
-export function unsignedBackups({ backups, anomalies }: Pick<Catalog, 'backups' | 'anomalies'>): string[] {
-  const ids = anomalies.flatMap(({ kind, key }) => (kind === 'not-signed' ? (idOfManifest(key) ?? []) : []));
-  const signed = new Set(backups.map(({ id }) => id));
-  return [...new Set(ids)].filter((id) => !signed.has(id)).sort();
 }
 
 /** @param candidates the backups of that period, with all marks */

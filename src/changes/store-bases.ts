@@ -4,7 +4,7 @@
  */
 import { backupsFor, newestFor } from '../catalog/choice.ts';
 import { isIntendedFor, isRetiredOn, missingCopy, sourcesOf } from '../catalog/copies.ts';
-import { unsignedBackups } from '../catalog/find.ts';
+import { unsignedBackups } from '../catalog/unsigned.ts';
 import { mayBeCopied } from '../catalog/plain-data.ts';
 import { isEncrypted } from '../catalog/safeguards.ts';
 import type { Backup, Catalog, Trust } from '../catalog/types.ts';

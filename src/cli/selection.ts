@@ -107,7 +107,7 @@ export async function withCatalog(
 /** Nothing on the command line shows why these backups do not count. */
 export async function noteInheritedTrust({ output }: Pick<Invocation, 'output'>, catalog: Catalog): Promise<void> {
   if (catalog.trust?.hostFile === undefined) return;
-  const { length } = (await import('../catalog/find.ts')).unsignedBackups(catalog);
+  const { length } = (await import('../catalog/unsigned.ts')).unsignedBackups(catalog);
   if (length > 0) printNote(output, `ignoring ${count(length, 'backup')} without a trusted signature${hostFileNoteOf(catalog.trust)}`);
 }
 

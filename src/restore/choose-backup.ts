@@ -2,7 +2,8 @@
 import { backupsFor, countsFor, defectOf, isEligible, newestFor } from '../catalog/choice.ts';
 import { acceptedAlternativeTo, requireSignedMarks } from '../catalog/latest-checks.ts';
 import { isComplete } from '../catalog/copies.ts';
-import { findBackup, latestMs, nothingFound, type Period, periodOf, unsignedBackups } from '../catalog/find.ts';
+import { findBackup, latestMs, nothingFound, type Period, periodOf } from '../catalog/find.ts';
+import { unsignedBackups } from '../catalog/unsigned.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { firstRevision } from '../changes/recovery-window.ts';
 import { clusterText } from '../util/names.ts';

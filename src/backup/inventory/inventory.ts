@@ -1,6 +1,6 @@
 /** The inventory of a cluster's backups: the plain facts from which their health is assessed. */
 import { backupsFor, isRestorableFrom, newestFor } from '../../catalog/choice.ts';
-import { unsignedBackups } from '../../catalog/find.ts';
+import { unsignedBackups } from '../../catalog/unsigned.ts';
 import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../../catalog/generations/cluster-ids.ts';
 import { type Mismatch, mismatchOf } from '../../catalog/generations/mismatch.ts';
 import { backupsOfCluster, generationFor } from '../../catalog/generations/owner.ts';

@@ -7,7 +7,7 @@ import { hashStored } from '../../archive/decode.ts';
 import { createSpool } from '../../archive/spool.ts';
 import { hasCompleteCopy, possibleSourcesOf, sourcesOf, verifyHint } from '../../catalog/copies.ts';
 import { type Gate, openGate } from '../../catalog/encryption-gate.ts';
-import { idOfManifest } from '../../catalog/find.ts';
+import { idOfManifest } from '../../catalog/unsigned.ts';
 import { isPublished, removeDamaged } from '../../catalog/removal/remove.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';

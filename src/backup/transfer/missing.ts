@@ -1,6 +1,6 @@
 /** Finds the backups that a store lacks, and the plain ones that it must not get. */
 import { hasCompleteCopy, isIntendedFor, isRetiredOn, sourcesOf } from '../../catalog/copies.ts';
-import { idOfManifest } from '../../catalog/find.ts';
+import { idOfManifest } from '../../catalog/unsigned.ts';
 import { mayBeCopied, withoutBan } from '../../catalog/plain-data.ts';
 import { wantedOn } from '../../catalog/retention-view.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';

@@ -3,7 +3,7 @@ import type { Generation } from '../../catalog/generations/types.ts';
 import { isAccepted, isClone } from '../../catalog/generations/states.ts';
 import { describeHosts, emptiedMismatchOf, type Mismatch } from '../../catalog/generations/mismatch.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
-import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
+import { idOfManifest, unsignedBackups } from '../../catalog/unsigned.ts';
 import { describeDataLoss, newestDataLossOf } from '../../catalog/generations/emptied.ts';
 import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
 import { hasLapse, isEncrypted, isSigned } from '../../catalog/safeguards.ts';

@@ -1,6 +1,7 @@
 import { loadIdentities } from '../../../archive/age/age.ts';
 import { backupsFor, latestToVerify, newestFor } from '../../../catalog/choice.ts';
-import { findBackup, idOfManifest, nothingFound, periodOf } from '../../../catalog/find.ts';
+import { findBackup, nothingFound, periodOf } from '../../../catalog/find.ts';
+import { idOfManifest } from '../../../catalog/unsigned.ts';
 import { type OtherRestoreChoice, otherRestoreChoiceOf } from '../../../catalog/restore-latest.ts';
 import type { Backup, Catalog, Anomaly } from '../../../catalog/types.ts';
 import { ERRORS, errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';
