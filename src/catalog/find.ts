@@ -43,7 +43,7 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
     if (readings !== undefined) requireSameData(reference, { utc: idAt(readings.utc), local: idAt(readings.local) });
     const candidates = candidatesAt(reference);
     const newest = requireFound(newestFor('read-by-time', candidates), catalog, ` from ${reference} or earlier`, candidates);
-    requireSignedMarks(catalog, { id: newest.id, candidates });
+    requireSignedMarks(catalog, { id: newest.id, candidates, untilMs: periodOf(reference)!.untilMs });
     return newest;
   }
   const matches = reference === '' ? [] : backups.filter(({ id }) => id.startsWith(reference));

@@ -1,9 +1,12 @@
-/** Notices when another cluster, or an unsigned mark, would decide which backup is the latest. */
+/** Notices when another cluster, an unsigned mark or inherited keys would decide which backup is the latest. */
+import { hostFileNoteOf } from '../config/load/default-file.ts';
 import { refused, type WardenError } from '../errors.ts';
+import { timeOfId } from '../format/ids.ts';
 import { optionalFlag } from '../util/quote.ts';
 import { type Mark, MARK_NAMES, MARKS, newestAcceptedBackup } from './choice.ts';
 import { isAccepted } from './generations/states.ts';
 import type { Backup, Catalog } from './types.ts';
+import { unsignedBackups } from './unsigned.ts';
 
 // A schedule backs up whatever runs at its endpoints, so another cluster can write the newest backup under this name. Pure.
 
@@ -52,9 +55,11 @@ export interface BackupChoice {
   readonly revision?: string | undefined;
   /** The backups that the choice was made from, oldest first. Default: all. */
   readonly candidates?: readonly Backup[];
+  /** The exclusive end of the time that was asked for. Default: none. */
+  readonly untilMs?: number;
 }
 
-type MarkedBackups = Pick<Catalog, 'backups' | 'discreditedIds'>;
+type MarkedBackups = Pick<Catalog, 'backups' | 'discreditedIds' | 'anomalies' | 'trust'>;
 
 /** @returns the backup with newer data that was skipped only because of unsigned records */
 export function discreditedAfter(
@@ -70,11 +75,26 @@ export function discreditedAfter(
   return isReached ? undefined : skipped;
 }
 
-/** @throws WardenError `refused` if only unsigned records decide the choice */
+/**
+ * In a store that the default file lacks, an unsigned backup may well be the newest one of a cron line.
+ * @returns the ID of a newer backup that was skipped only because of that file's trusted keys
+ */
+export function unsignedAfter(catalog: MarkedBackups, { id, untilMs = Infinity }: BackupChoice): string | undefined {
+  if (catalog.trust?.isForOtherStores !== true) return undefined;
+  return unsignedBackups(catalog).findLast((other) => other > id && timeOfId(other)! < untilMs);
+}
+
+/** @throws WardenError `refused` if only unsigned records, or inherited keys, decide the choice */
 export function requireSignedMarks(catalog: MarkedBackups, choice: BackupChoice): void {
+  const { id } = choice;
+  const unsigned = unsignedAfter(catalog, choice);
+  if (unsigned !== undefined)
+    throw refused(
+      `${unsigned} is newer than ${id}, but no trusted key has signed it`,
+      `if it is yours, rerun the command with its ID and --accept-unsigned. Otherwise use the ID ${id}${hostFileNoteOf(catalog.trust)}`,
+    );
   const skipped = discreditedAfter(catalog, choice);
   if (skipped === undefined) return;
-  const { id } = choice;
   const isSuspect = skipped.suspect !== undefined;
   const claim = MARKS[isSuspect ? 'suspect' : 'unverified'].describe(skipped);
   const accepting = isSuspect ? ', which `restore` and `recover` accept with --accept-suspect' : '';

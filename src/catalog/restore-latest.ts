@@ -1,7 +1,7 @@
 /** Tells where the newest backup of `verify` or `status` is not the one that `restore --latest` takes. Pure. */
 import { defectOf, newestFor } from './choice.ts';
 import { dataLossOf } from './generations/emptied.ts';
-import { acceptedAlternativeTo, discreditedAfter } from './latest-checks.ts';
+import { acceptedAlternativeTo, discreditedAfter, unsignedAfter } from './latest-checks.ts';
 import type { Backup, Catalog } from './types.ts';
 
 export interface OtherRestoreChoice {
@@ -12,7 +12,7 @@ export interface OtherRestoreChoice {
 
 /** @returns undefined if `restore --latest` takes this backup */
 export function otherRestoreChoiceOf(
-  catalog: Pick<Catalog, 'backups' | 'cluster' | 'generations' | 'discreditedIds'>,
+  catalog: Pick<Catalog, 'backups' | 'cluster' | 'generations' | 'discreditedIds' | 'anomalies' | 'trust'>,
   backup: Backup,
 ): OtherRestoreChoice | undefined {
   const loss = dataLossOf(catalog, newestFor('data-loss', catalog.backups));
@@ -22,6 +22,11 @@ export function otherRestoreChoiceOf(
   }
 
   const chosen = newestFor('restore', catalog.backups);
+  const unsigned = chosen && unsignedAfter(catalog, { id: chosen.id });
+  if (unsigned !== undefined) {
+    const message = `\`restore --latest\` would refuse, because ${unsigned} is newer, but no trusted key has signed it`;
+    return { id: undefined, message };
+  }
   const discredited = chosen && discreditedAfter(catalog, { id: chosen.id });
   if (discredited !== undefined) {
     const message = `\`restore --latest\` would refuse, because only an unsigned record speaks against ${discredited.id}`;

@@ -8,6 +8,7 @@ import { encodeManifest } from '../format/manifest.ts';
 import type { Signer } from '../format/signatures.ts';
 import type { Manifest } from '../format/types.ts';
 import { writeGenerationFact, writeCheck, type FactContext } from './facts.ts';
+import { chooseBackup } from '../restore/choose-backup.ts';
 import { drillsOn } from '../verify/drill-summary.ts';
 import { readStoreIdentity } from './store-identity.ts';
 import { findBackup } from './find.ts';
@@ -180,6 +181,36 @@ describe('with trusted keys', () => {
       facts(),
     );
     expect(await read()).toMatchObject({ facts: [{ kind: 'acceptance' }], everyRestore: [{ kind: 'restore' }, { kind: 'restore' }] });
+  });
+
+  describe('that are inherited for a store which the default file lacks', () => {
+    const inherited = { ...trust, hostFile: 'inherited', isForOtherStores: true };
+
+    test('a newer unsigned backup sends no restore to an older one', async () => {
+      const unsigned = backup('2026-11-23T10:00:00.000Z', undefined, { revision: '100' });
+      const catalog = await read(stores, inherited);
+      const now = new Date('2026-11-25');
+      const refusal = `${unsigned.id} is newer than ${newest!.id}`;
+      for (const reference of ['latest', '2026-11-24']) {
+        expect(() => findBackup(catalog, reference)).toThrow(refusal);
+        expect(() => chooseBackup(catalog, { reference }, now)).toThrow(refusal);
+      }
+      expect(otherRestoreChoiceOf(catalog, findBackup(catalog, newest!.id))?.message).toContain('would refuse');
+      expect(findBackup(catalog, '2026-11-22').id).toBe(newest!.id);
+      expect(chooseBackup(catalog, { at: '2026-11-23T09:00Z' }, now).backup.id).toBe(newest!.id);
+      expect(findBackup(await read(stores, { ...inherited, except: [unsigned.id] }), unsigned.id).id).toBe(unsigned.id);
+    });
+
+    test('an older unsigned backup refuses nothing', async () => {
+      backup('2026-11-21T10:00:00.000Z', undefined);
+      expect(findBackup(await read(stores, inherited), 'latest').id).toBe(newest!.id);
+    });
+
+    test('a generation that was accepted without a signature stays accepted', async () => {
+      backup('2026-11-23T10:00:00.000Z', trustedSigner, { lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' });
+      await writeGenerationFact(stores, 'prod', { kind: 'acceptance', generationId: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' }, facts());
+      expect(isAccepted((await read(stores, inherited)).generations.at(-1)!)).toBe(true);
+    });
   });
 
   test('a signed list of objects accepts older backups with their checks, byte for byte', async () => {

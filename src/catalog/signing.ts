@@ -41,9 +41,9 @@ export function trustOf(settings: Pick<ClusterConfig, 'signing'> | undefined): T
 
 /** @param except IDs or ID prefixes of backups that the user accepts without a signature. Other strings are ignored. */
 export function trustForListingOf(settings: Pick<ClusterConfig, 'signing'> | undefined, except: readonly string[] = []): Trust | undefined {
-  const { trusted = [], hostFile } = settings?.signing ?? {};
+  const { trusted = [], hostFile, isForOtherStores } = settings?.signing ?? {};
   if (trusted.length === 0 && hostFile === undefined) return undefined;
-  return { keys: new Set(trusted), except: except.filter(isIdPrefix), hostFile };
+  return { keys: new Set(trusted), except: except.filter(isIdPrefix), hostFile, isForOtherStores };
 }
 
 /** Like {@link loadSigner}, but for objects that are also useful without a signature. */
@@ -169,7 +169,8 @@ export function trustedScans(
       ...scan,
       manifests: new Map(manifests),
       checks,
-      acceptances: signedAcceptances(scan, cluster, trust),
+      // Without its acceptances, a series that was restored or rebuilt would get no more backups.
+      acceptances: trust.isForOtherStores === true ? scan.acceptances : signedAcceptances(scan, cluster, trust),
       anomalies: [...scan.anomalies, ...anomalies],
     };
   });

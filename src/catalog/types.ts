@@ -147,6 +147,7 @@ export interface Trust {
   /** Backups whose ID starts with one of these prefixes need no signature. */
   readonly except: readonly string[];
   readonly hostFile?: ClusterConfig['signing']['hostFile'];
+  readonly isForOtherStores?: ClusterConfig['signing']['isForOtherStores'];
 }
 
 /** When a store removes objects by its own rules. */

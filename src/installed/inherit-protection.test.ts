@@ -224,6 +224,15 @@ test.each<[string, Host, string]>([
   expect((await settingsFor(line, host)).signing.hostFile).toBe(origin);
 });
 
+test.each<[string, boolean]>([
+  ['restore --from /mnt/usb', true],
+  ['run --to /mnt/usb', true],
+  ['restore --from /srv/backups', false],
+  [`restore --from /mnt/usb --signing-trusted ${TRUSTED}`, false],
+])('only inherited keys know that a store is not of the file: `%s`', async (line, expected) => {
+  expect((await settingsFor(line)).signing.isForOtherStores).toBe(expected);
+});
+
 test('a reader tries the identities of all clusters', async () => {
   const file = `${FILE}  events: {endpoints: [192.0.2.1:1], encryption: {identityFile: /other}}`;
   expect((await settingsFor('verify --from /mnt/usb', { file })).encryption.identity!.read()).toBe(`${IDENTITY}\n${OTHER_IDENTITY}`);

@@ -198,10 +198,15 @@ function loadInheriting(situation: Situation, name: string, input: LoadInput): L
   const encryption = { ...cluster.encryption, ...identity };
   const inheritsKey = identity?.identityOrigin === 'named' || encryption.recipients.length > own.encryption.recipients.length;
   const otherwise = atStores.length > 0 ? 'same-store' : undefined;
+  const inheritsTrust = cluster.signing.trusted.length > own.signing.trusted.length;
   const protectedCluster: ClusterConfig = {
     ...cluster,
     encryption: { ...encryption, hostFile: inheritsKey ? 'inherited' : unread.has('encryption') ? 'unread' : otherwise },
-    signing: { ...cluster.signing, hostFile: trustOriginOf(situation, cluster, name, unread.has('signing')) },
+    signing: {
+      ...cluster.signing,
+      hostFile: trustOriginOf(situation, cluster, name, unread.has('signing')),
+      isForOtherStores: inheritsTrust && atStores.length === 0,
+    },
   };
 
   const warnings = unread.size === 0 ? [] : [`${DEFAULT_FILE} has a mistake that may hide protection: see \`${CHECK_FILE}\``];

@@ -183,7 +183,7 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named, re
   if (asOld.length === 0) throw nothingAsOld(catalog, time, untilMs, rerun);
   const backup = newestEligible(catalog, asOld, time, rerun);
   const before = backupsFor('own', asOld);
-  requireSignedMarks(catalog, { id: backup.id, candidates: before });
+  requireSignedMarks(catalog, { id: backup.id, candidates: before, untilMs });
   const gapMs = Math.max(0, requestedMs - backup.asOfMs);
   const requested = new Date(requestedMs).toISOString();
   const chosen = explainChoice(catalog, backup, revision, before);

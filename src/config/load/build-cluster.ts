@@ -292,6 +292,8 @@ type Signing = Values<typeof SIGNING_OPTIONS>['signing'] & {
    * * `unread`: a mistake in it may hide them, so any signer of a backup counts.
    */
   readonly hostFile?: 'inherited' | 'if-signed' | 'unread' | undefined;
+  /** The trusted keys are inherited, but the default file has none of the call's stores. Their writers may never have signed. */
+  readonly isForOtherStores?: boolean;
 };
 
 function buildSigning(section: Section, { key, trusted: listed }: Signing): Signing {
