@@ -88,7 +88,6 @@ const HAS: Readonly<Record<string, (settings: ClusterConfig) => boolean>> = {
   'encryption.identity': ({ encryption }) => encryption.identity?.read() === IDENTITY,
   'signing.key': ({ signing }) => signing.key?.origin === 'credential main.signing-key',
   'signing.trusted': ({ signing }) => signing.trusted.includes(TRUSTED),
-  'maintenance.enabled': ({ maintenance }) => !maintenance.enabled,
   'maintenance.compaction': ({ maintenance }) => maintenance.compaction === 'off',
   'maintenance.keep': ({ maintenance }) => 'ms' in maintenance.keep && maintenance.keep.ms === 72 * HOUR_MS,
   'maintenance.emergencyKeep': ({ maintenance }) => maintenance.emergencyKeep.ms === 24 * HOUR_MS,
@@ -101,7 +100,9 @@ const ONLY_IDENTITY = ['encryption.identity'];
 
 test('the table covers every protection', () => {
   expect(PROTECTION_OPTIONS.map(({ path }) => path).filter((path) => !path.endsWith('File'))).toEqual(expect.arrayContaining(ALL));
-  expect(PROTECTION_OPTIONS.filter(({ path }) => !ALL.includes(path.replace(/File$/, '')))).toEqual([]);
+  expect(PROTECTION_OPTIONS.filter(({ path }) => !ALL.includes(path.replace(/File$/, '')))).toMatchObject([
+    { path: 'maintenance.enabled' },
+  ]);
 });
 
 test.each<[string, string, Host, readonly string[]]>([
@@ -195,6 +196,16 @@ test('inherited limits never compact more than the defaults', async () => {
     emergencyKeep: { ms: 600_000 },
     setBy: { keep: undefined, emergencyKeep: 'configuration' },
   });
+});
+
+test.each([
+  ['run --to /mnt/usb', 'off'],
+  ['run --to /mnt/usb --compaction auto', 'auto'],
+  [`run ${SECOND_ETCD} --to /mnt/usb`, 'auto'],
+  ['restore --from /mnt/usb', 'auto'],
+])('beside a service without maintenance, `%s` may defragment, and has the compaction %s', async (line, compaction) => {
+  const host = edited(/maintenance: .*/, 'maintenance: {enabled: false}');
+  expect((await settingsFor(line, host)).maintenance).toMatchObject({ enabled: true, compaction });
 });
 
 test('inherited recipients allow --backup-files', async () => {

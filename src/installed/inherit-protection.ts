@@ -190,7 +190,8 @@ function loadInheriting(situation: Situation, name: string, input: LoadInput): L
   const hasHostStore = matches.some((match) => atStores.includes(match));
   const common = commonProtectionOf(matches, use);
   const inherited = new Map([...common].filter(([path, { secret }]) => wantsOption(situation, path) && isReadable(secret)));
-  if (unread.has('maintenance')) inherited.set('maintenance.compaction', { value: 'off', origin: WHOLE_FILE });
+  const keepsHistory = unread.has('maintenance') || leavesOutMaintenance(call, matches);
+  if (keepsHistory) inherited.set('maintenance.compaction', { value: 'off', origin: WHOLE_FILE });
   const loaded = loadConfig({ ...input, inherited });
 
   const cluster = loaded.config.clusters[own.name]!;
@@ -217,6 +218,12 @@ function loadInheriting(situation: Situation, name: string, input: LoadInput): L
     );
   const config = { ...loaded.config, clusters: { [own.name]: protectedCluster } };
   return { ...loaded, config, warnings: [...loaded.warnings, ...warnings], hasHostStore };
+}
+
+/** A cron line may do the maintenance that the service leaves out. Of that, only compaction removes data. */
+function leavesOutMaintenance({ name }: CommandCall, matches: readonly HostCluster[]): boolean {
+  const isAutomatic = name === 'run' || name === 'config';
+  return isAutomatic && matches.length > 0 && matches.every(({ settings }) => !settings.maintenance.enabled);
 }
 
 function trustOriginOf(
@@ -248,6 +255,8 @@ function wantsOption(situation: Situation, path: string): boolean {
   const { use, own } = situation;
   if (path === 'encryption.recipients') return wantsEncryption(situation);
   if (path === 'signing.trusted') return !use.isTransfer;
+  // See leavesOutMaintenance().
+  if (path === 'maintenance.enabled') return false;
   // A credential of the call is not among its given values.
   if (path.startsWith('encryption.identity')) return own.encryption.identity === undefined;
   return !path.startsWith('signing.key') || own.signing.key === undefined;
