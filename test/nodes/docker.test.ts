@@ -209,12 +209,12 @@ describe('on the host', () => {
       { etcd: { ...ETCD_BY_FLAGS, volumes: ['data:/etcd'] } },
       { driver_opts: { type: 'none', o: 'bind', device } },
     );
-    const refusal = /error: .*volume device_data.*driver_opts.*tutorial-compose/;
+    const refusal = /error: .*volume device_data.*driver_opts.*tutorials\/compose\.md/;
     expect(await outputOf(project, PLAN)).toMatch(refusal);
 
     await project.sh('docker compose stop');
     const mountPoint = '/var/lib/docker/volumes/device_data/_data';
-    expect(await outputOf(project, PLAN)).toMatch(/error: .*tutorial-compose/);
+    expect(await outputOf(project, PLAN)).toMatch(/error: .*tutorials\/compose\.md/);
     for (const line of [PLAN, PLAN.replace('--plan', '--replace')])
       expect(await outputOf(project, `${line} --data-dir ${mountPoint}`)).toMatch(refusal);
     expect(await host.sh(`ls -A ${mountPoint}`)).toBe('');
@@ -243,7 +243,7 @@ describe('on the host', () => {
     await startWithBackup(own, { etcd: ETCD_BY_SCRIPT });
     await own.sh('docker compose stop');
     for (const flags of ['', '--platform docker'])
-      expect(await outputOf(own, `${PLAN} ${flags}`)).toMatch(/unknown which etcd to replace.*--data-dir.*tutorial-compose/);
+      expect(await outputOf(own, `${PLAN} ${flags}`)).toMatch(/unknown which etcd to replace.*--data-dir.*tutorials\/compose\.md/);
 
     const [id] = /\d{8}T\w+-\w+/.exec(await own.sh('ls -R backups'))!;
     const plan = await own.sh(`${PLAN.replace('--latest', id)} --data-dir /var/lib/docker/volumes/stopped_data/_data/data`);
@@ -263,7 +263,7 @@ describe('on the host', () => {
       await project.sh('docker compose down -v');
       const advice = await outputOf(project, 'etcd-warden status --from ./backups');
       expect(advice).toContain('tutorials/compose.md');
-      expect(advice).not.toContain('etcd-warden recover');
+      expect(advice).not.toMatch(/etcd-warden recover(?! --plan)/);
       const plan = await outputOf(project, `${PLAN} --platform docker`);
       expect(plan).toContain('tutorials/compose.md');
       expect(plan).not.toMatch(/docker (?:start|stop)/);
