@@ -95,12 +95,14 @@ async function findKeptMember(
   return members ? { addresses, members: { ...members, origin: 'host' } as const } : undefined;
 }
 
-/** A member with only loopback URLs can have run on any host. */
+/** A member with only loopback URLs can have run on any host. So can one at 0.0.0.0, but its clone would serve the whole network. */
 async function isAddressedHere({ peerUrls, clientUrls }: MemberAddresses, signal: AbortSignal): Promise<boolean> {
-  const routable = [...peerUrls, ...clientUrls].filter((url) => !isGeneric(url) && !areLocal([url]));
+  const urls = [...peerUrls, ...clientUrls];
+  if (areLocal(urls)) return true;
+  const routable = urls.filter((url) => !isGeneric(url) && !areLocal([url]));
   const limits = { signal, timeoutMs: PROBE_TIMEOUT_MS };
   const areOwn = await Promise.all(routable.map((url) => resolvesToThisHost(url, limits).catch(() => false)));
-  return routable.length === 0 || areOwn.includes(true);
+  return areOwn.includes(true);
 }
 
 /**

@@ -133,3 +133,17 @@ test("on the backup's host, a sole voter keeps its name, its URLs and TLS, also 
   expect(JSON.stringify(steps)).not.toContain('http://localhost');
   expect(notes).toContainEqual(expect.stringContaining('still running'));
 });
+
+test('the clone of a member that advertises 0.0.0.0 listens only on localhost', async () => {
+  const directory = temporaryDirectory('old-members');
+  onTestFinished(() => removeDirectory(directory));
+  await using old = await startCluster({ minor: '3.6', members: 1, flags: ['--advertise-client-urls=http://0.0.0.0:2379'] });
+  const snapshot = join(directory, 'snapshot.db');
+  await old.etcdctl(['snapshot', 'save', snapshot]);
+  const { endpoint } = old.members[0]!;
+  await old.stop();
+  const restored = await runInProcess(['restore', snapshot, '--data-dir', join(directory, 'clone'), '--endpoints', endpoint, '--json']);
+  expect(restored.code, restored.stdout).toBe(0);
+  expect(restored.json()).toMatchObject({ members: [{ name: 'default', peerUrls: ['http://localhost:2380'] }] });
+  expect(JSON.stringify(restored.json<{ steps: unknown }>().steps)).not.toContain('0.0.0.0');
+});
