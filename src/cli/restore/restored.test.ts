@@ -151,6 +151,13 @@ describe('the result of a restore', () => {
     expect(screenOf({ platform, members: THREE, into: 'in place', changes: { unit: 'etcd' } })).toMatch(wayBack);
   });
 
+  test("says at the start of etcd to stop Patroni's standbys first", () => {
+    const content = { ...plannedInput().content, leaderKeys: 'omit' };
+    expect(screenOf({ platform: 'systemd', members: ONE, into: 'in place', changes: { content } })).toMatch(
+      /Start etcd:.*stop its\s+standbys before etcd starts\n3\. Check it/s,
+    );
+  });
+
   test('says that the way back undoes the bump, and spares Patroni', () => {
     expect(screenOf({ platform: 'plain', members: ONE, into: 'in place' })).toMatch(
       /SWAP\n.*undoes a bump: restart the clients, except Patroni/,

@@ -9,7 +9,7 @@ import { described, sequence } from '../../util/script.ts';
 import { kubeadmConfigReminders, settingsToChange } from './configure.ts';
 import { losesTls, LOST_TLS_NOTE } from './members.ts';
 import { planRestore } from './plan.ts';
-import { PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartControllers } from './step.ts';
+import { KEEP_PATRONI_NOTE, PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartControllers } from './step.ts';
 import { certificateNotes, hasApiServers, manualStartOf, unitsOf, usesOtherKubernetes } from './steps.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
@@ -64,7 +64,7 @@ export function briefSteps(input: PlanInput, plan: RestorePlan, members: readonl
     ...stop(remaining),
     ...settingsToChange(input, remaining.restored),
     ...restoreOthers(remaining),
-    start(remaining),
+    withPatroniNote(start(remaining), input),
     check(remaining),
   ];
   const reminders = kubeadmConfigReminders(input, remaining.restored);
@@ -126,6 +126,11 @@ function start({ input, restored, others, planned }: Remaining): Step {
     commands,
     notes: [...(isWithoutTls ? [LOST_TLS_NOTE] : []), ...formerDirectoryNotes(input)],
   };
+}
+
+/** A standby can be promoted as soon as etcd runs, and no step stops the clients if etcd was down already. */
+function withPatroniNote(step: Step, { content }: PlanInput): Step {
+  return content.leaderKeys === 'omit' ? { ...step, notes: [KEEP_PATRONI_NOTE, ...(step.notes ?? [])] } : step;
 }
 
 /** A script or an unknown supervisor may have started the old etcd, and would do so again after a reboot. */
