@@ -95,7 +95,7 @@ test('autobase: recover checks the binary behind a shell, and omits the leader k
 
   await setCommand(host, inShell(BINARY));
   expect(await recover(host, source)).toContain('omitted the leader key /service/pg/leader');
-  expect((await host.sh('etcdctl get --prefix --keys-only /service/')).trim()).toBe('/service/pg/config');
+  expect((await host.sh('etcdctl get --prefix --keys-only /service/')).trim()).toBe('/service/pg/config\n\n/service/pg/initialize');
 
   // A key that only starts with the leader key stays.
   await host.sh(
