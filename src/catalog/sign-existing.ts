@@ -16,7 +16,7 @@ export interface UnsignedObjects {
   readonly isEmpty: boolean;
   readonly backups: readonly UnsignedBackup[];
   /** The newest generation that an operator or a restore accepted without a valid signature. */
-  readonly accepted: (Generation & { readonly newestId: string }) | undefined;
+  readonly accepted: Generation | undefined;
   readonly released: readonly Generation[];
   /** The generations that only unsigned facts mark as clones. */
   readonly clones: readonly Generation[];
@@ -56,14 +56,12 @@ export async function findUnsigned(
     signed.generations.some((each) => each.id === generation.id && has(each));
   const isReleased = (generation: Generation): boolean => generation.isReleased;
   const accepted = all.generations.findLast(isAccepted);
-  const newestIdOf = ({ id, firstId }: Generation): string =>
-    all.backups.findLast(({ generationId }) => generationId === id)?.id ?? firstId;
   return {
     isEmpty: all.backups.length === 0,
     backups: all.backups
       .filter(({ id }) => !signedIds.has(id))
       .map((backup) => ({ backup, trusted: trusted.has(backup.id), objects: objectsOf(backup.id, scans, checks.get(backup.id) ?? []) })),
-    accepted: accepted === undefined || isSigned(accepted, isAccepted) ? undefined : { ...accepted, newestId: newestIdOf(accepted) },
+    accepted: accepted === undefined || isSigned(accepted, isAccepted) ? undefined : accepted,
     released: all.generations.filter((each) => isReleased(each) && !isSigned(each, isReleased)),
     clones: all.generations.filter((each) => isClone(each) && !isSigned(each, isClone)),
   };
@@ -109,21 +107,18 @@ export async function signObjects(
   return writeCheck(stores, cluster, { kind: 'verify', id, store, level: 'stored', outcome: 'inconclusive', objects }, context);
 }
 
-export function countGenerationFacts({ accepted, released, clones }: UnsignedObjects): number {
-  return (accepted === undefined ? 0 : 1) + released.length + clones.length;
-}
-
 /** Rewrites earlier facts about generations with a signature. */
 export async function signGenerations(
   stores: readonly Store[],
   cluster: string,
-  { accepted, released, clones }: UnsignedObjects,
+  { accepted, released, clones, backups }: UnsignedObjects,
   context: FactContext & { readonly signer: Signer },
 ): Promise<void> {
   const reason = 'accepted before signatures were checked';
   if (accepted !== undefined) {
-    const { id: generationId, clusterId, newestId } = accepted;
-    await writeGenerationFact(stores, cluster, { kind: 'acceptance', generationId, clusterId, backup: newestId, reason }, context);
+    const { id: generationId, clusterId, firstId } = accepted;
+    const newest = backups.findLast(({ backup }) => backup.generationId === generationId)?.backup.id ?? firstId;
+    await writeGenerationFact(stores, cluster, { kind: 'acceptance', generationId, clusterId, backup: newest, reason }, context);
   }
   for (const { id: generationId, clusterId } of released)
     await writeGenerationFact(stores, cluster, { kind: 'release', generationId, clusterId, reason }, context);

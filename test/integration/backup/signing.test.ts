@@ -154,21 +154,6 @@ test('older backups count after `sign`, and keys are rotated without a gap', asy
   );
 });
 
-test('`sign` also signs an acceptance if every backup is signed already', async () => {
-  const rebuilt = join(directory, 'rebuilt');
-  const trusting = ['--from', rebuilt, '--signing-trusted', trustedSigner.publicKey];
-  await backup(oldKey, cluster, '--to', rebuilt);
-  const accepting = await warden('accept-cluster', '--from', rebuilt, '--endpoints', other.endpoints[0]!);
-  expect(accepting.code, accepting.text).toBe(0);
-  const id = await backup(oldKey, other, '--to', rebuilt);
-  expect((await runRestore('--latest', ...trusting)).code).toBe(14);
-
-  const sign = () => warden('sign', '--yes', ...trusting, '--signing-key-file', oldKey);
-  expect((await sign()).text).toContain('signed 1 record');
-  expect((await runRestore('--latest', ...trusting)).json()).toMatchObject({ source: { name: id } });
-  expect((await sign()).text).toContain('nothing to sign');
-});
-
 test('a copied and an imported backup are signed too, and `get --put` reads the whole backup', async () => {
   const id = await backup(oldKey);
   const copy = join(directory, 'copy');

@@ -27,7 +27,7 @@ export const definition = defineCommand({
       const { options, context, json, output, arguments: args } = invocation;
       const [id] = args;
       const { factContext, loadTrustedSigner, trustOf } = await import('../../../catalog/signing.ts');
-      const { countGenerationFacts, findUnsigned, signBackup, signGenerations } = await import('../../../catalog/sign-existing.ts');
+      const { findUnsigned, signBackup, signGenerations } = await import('../../../catalog/sign-existing.ts');
       const signer = loadTrustedSigner(settings);
       const unsigned = await findUnsigned(stores, cluster, signer, trustOf(settings), context.signal);
       const chosen = unsigned.backups.filter(({ backup }) => id === undefined || backup.id.startsWith(id));
@@ -40,21 +40,15 @@ export const definition = defineCommand({
         const { describeMissingBackups } = await import('./list.ts');
         return { json: { ...result, signed: [] }, text: await describeMissingBackups(cluster, stores, context) };
       }
-      const factCount = id === undefined ? countGenerationFacts(unsigned) : 0;
-      if (usable.length === 0 && factCount === 0) {
+      if (usable.length === 0) {
         if (id !== undefined && differing.length > 0) throw refused(notes[0]!, `compare them: \`${command('etcd-warden', 'show', id)}\``);
         const done = id === undefined ? 'every backup' : `every backup whose ID starts with ${id}`;
         return { json: { ...result, signed: [] }, text: [`nothing to sign: this key has signed ${done}`, labelled('note', notes)] };
       }
-      const records = factCount === 0 ? undefined : `${count(factCount, 'record')} of accepted, released or cloned generations`;
-      const subject = [usable.length === 0 ? undefined : count(usable.length, 'backup'), records].filter(Boolean).join(' and ');
-      const listed = [
-        usable.length === 0 ? [] : table(COLUMNS, usable),
-        records === undefined ? [] : `${records}: see \`etcd-warden list\``,
-      ];
+      const listed = table(COLUMNS, usable);
       if (options.dryRun === true) return { json: { ...result, signed: [], unsigned: ids }, text: [listed, labelled('note', notes)] };
       if (!json && options.yes !== true) output.err(render([listed, labelled('note', notes)], output.errWidth));
-      const action = `sign ${subject}`;
+      const action = `sign ${count(usable.length, 'backup')}`;
       await confirm(invocation, action, `${action} of ${clusterText(cluster)} as yours?`);
       const facts = { ...factContext(invocation.context, cluster), signer };
       const failed = new Set<string>();
@@ -65,7 +59,7 @@ export const definition = defineCommand({
       return {
         exitCode: failed.size === 0 ? 0 : 3,
         json: { ...result, signed: ids },
-        text: [`signed ${subject} of ${clusterText(cluster)}`, [...failed], labelled('note', notes)],
+        text: [`signed ${count(ids.length, 'backup')} of ${clusterText(cluster)}`, [...failed], labelled('note', notes)],
       };
     }),
 });
