@@ -91,7 +91,7 @@ export function requireSignedMarks(catalog: MarkedBackups, choice: BackupChoice)
   if (unsigned !== undefined)
     throw refused(
       `${unsigned} is newer than ${id}, but no trusted key has signed it`,
-      `if it is yours, rerun the command with its ID and --accept-unsigned. Otherwise use the ID ${id}${hostFileNoteOf(catalog.trust)}`,
+      `if it is yours, rerun the command with its ID, which \`restore\`, \`recover\` and \`export\` accept with --accept-unsigned. Otherwise use ${id}${hostFileNoteOf(catalog.trust)}`,
     );
   const skipped = discreditedAfter(catalog, choice);
   if (skipped === undefined) return;
