@@ -169,13 +169,13 @@ describe('a single member behind a symlink, with a small quota', () => {
       return status.dbSize;
     }
 
-    test('is recovered with that history if there is no space to rewrite the database', async () => {
+    test('is recovered without that history, although the state directory has no space to rewrite the database', async () => {
       await host.sh(`mkdir -p ${SCRATCH}; mount -t tmpfs -o size=1m,mode=700 tmpfs ${SCRATCH}`);
       onTestFinished(async () => void (await host.sh(`umount ${SCRATCH}`)));
-      expect(await recoverFullMember()).toBeGreaterThan(1e6);
+      expect(await recoverFullMember()).toBeLessThan(1e6);
     });
 
-    test('is otherwise recovered without it', async () => {
+    test('is also recovered without it if the state directory has space', async () => {
       expect(await recoverFullMember()).toBeLessThan(1e6);
       await victim.etcd.etcdctl(host, 'del', KEY);
     });
