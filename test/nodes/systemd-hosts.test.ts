@@ -10,7 +10,7 @@ import { run, until } from '../support/processes.ts';
 
 /** Cgroups of other tests may disappear during the search. */
 const cgroupsOf = (pid: number): Promise<string> =>
-  run('sh', ['-c', `find /sys/fs/cgroup -type d -name etcd-warden-test-${pid} -prune 2>/dev/null; true`]);
+  run('sh', ['-c', `find /sys/fs/cgroup -type d -name 'etcd-warden-test-${pid}-*' -prune 2>/dev/null; true`]);
 
 test('an etcd cluster under systemd survives a partition and a power cut, and leaves no cgroup behind', async () => {
   const site = await startSite();
