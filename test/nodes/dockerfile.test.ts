@@ -102,6 +102,7 @@ test('the image runs its entry point as a user without privileges', async () => 
 test('the image takes a backup, and reads it', async () => {
   await using cluster = await startCluster({ minor: '3.6' });
   await cluster.etcdctl(['put', 'color', 'green']);
-  await inContainer('etcd-warden', 'backup', `--endpoints=${cluster.endpoints[0]}`, '--to=/tmp/backups', '--state-dir=/tmp/state');
+  const store = ['--to=/tmp/backups', '--ephemeral-store'];
+  await inContainer('etcd-warden', 'backup', `--endpoints=${cluster.endpoints[0]}`, ...store, '--state-dir=/tmp/state');
   expect(await inContainer('etcd-warden', 'get', 'latest', 'color', '--from=/tmp/backups', '--state-dir=/tmp/state')).toContain('green');
 });
