@@ -184,7 +184,7 @@ describe('with trusted keys', () => {
   });
 
   describe('that are inherited for a store which the default file lacks', () => {
-    const inherited = { ...trust, hostFile: 'inherited', isForOtherStores: true };
+    const inherited: Trust = { ...trust, hostFile: 'inherited', isForOtherStores: true };
 
     test('a newer unsigned backup sends no restore to an older one', async () => {
       const unsigned = backup('2026-11-23T10:00:00.000Z', undefined, { revision: '100' });
@@ -208,7 +208,8 @@ describe('with trusted keys', () => {
 
     test('a generation that was accepted without a signature stays accepted', async () => {
       backup('2026-11-23T10:00:00.000Z', trustedSigner, { lineage: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' });
-      await writeGenerationFact(stores, 'prod', { kind: 'acceptance', generationId: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' }, facts());
+      const generation = { generationId: 'zyxwvtsrqpnmkjhg', clusterId: 'ab' };
+      await writeGenerationFact(stores, 'prod', { kind: 'acceptance', ...generation, backup: undefined, reason: undefined }, facts());
       expect(isAccepted((await read(stores, inherited)).generations.at(-1)!)).toBe(true);
     });
   });

@@ -152,7 +152,7 @@ describe('the result of a restore', () => {
   });
 
   test("says at the start of etcd to stop Patroni's standbys first", () => {
-    const content = { ...plannedInput().content, leaderKeys: 'omit' };
+    const content = { ...plannedInput().content, leaderKeys: 'omit' } as const;
     expect(screenOf({ platform: 'systemd', members: ONE, into: 'in place', changes: { content } })).toMatch(
       /Start etcd:.*stop its\s+standbys before etcd starts\n3\. Check it/s,
     );
