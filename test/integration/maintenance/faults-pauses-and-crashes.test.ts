@@ -123,7 +123,7 @@ describe('three members', () => {
         member.pause();
         const others = cluster.members.filter((other) => other !== member).map(({ direct }) => direct);
         const end = performance.now() + PAUSE_MS;
-        while (performance.now() < end) {
+        while (performance.now() < end || holders.length < 2) {
           holders.push(await cluster.etcdctl(['get', LOCK, '--print-value-only'], { endpoints: others }));
           intrusions.push(await intruder.maintain(ALL).catch((error: unknown) => error));
           await delay(200);
