@@ -245,7 +245,7 @@ describe('on the host', () => {
     for (const flags of ['', '--platform docker'])
       expect(await outputOf(own, `${PLAN} ${flags}`)).toMatch(/unknown which etcd to replace.*--data-dir.*tutorials\/compose\.md/);
 
-    const [id] = /\d{8}T\w+-\w+/.exec(await own.sh('ls -R backups'))!;
+    const [id] = /\d{8}T\w+-\w+/.exec(await own.sh('ls backups/default'))!;
     const plan = await own.sh(`${PLAN.replace('--latest', id)} --data-dir /var/lib/docker/volumes/stopped_data/_data/data`);
     expect(await own.follow(plan), plan).toEqual([]);
     expect([await own.etcdctl(GET), await other.etcdctl(GET)]).toEqual(['saved', 'untouched']);
