@@ -142,9 +142,12 @@ function fallbackOf(platform: DetectedPlatform, foundIn: DiskLocation | undefine
 /** If etcd started from a directory other than the restored one, it would serve the old data. */
 function refuseUnknownDirectory(platform: DetectedPlatform): WardenError {
   const reason = platform.unknown ?? platform.others?.map((other) => `${other} is not known to belong to this cluster`).join('; ');
+  // The volume of a container that was removed has no directory to name.
+  const elsewhere =
+    platform.platform === 'docker' ? 'Under Docker Compose, follow docs/tutorials/compose.md' : 'For a StatefulSet, add --manifest';
   return refused(
     `the plan needs the members' data directory, which this host does not show${reason ? `: ${reason}` : ''}`,
-    `add --data-dir DIRECTORY, with ${PLACEHOLDER} for a member's name, and --wal-dir if etcd has one. For all later plans, set restore.dataDir. For a StatefulSet, add --manifest`,
+    `add --data-dir DIRECTORY, with ${PLACEHOLDER} for a member's name, and --wal-dir if etcd has one. For all later plans, set restore.dataDir. ${elsewhere}`,
   );
 }
 
