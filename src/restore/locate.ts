@@ -8,6 +8,7 @@ import type { StoredMember } from '../mvcc/members.ts';
 import { isSameFile } from '../platform/instances/files.ts';
 import { type DetectedPlatform, detectPlatform, type MemberSetup, type PlatformQuery, USUAL_DATA_DIR } from '../platform/platform.ts';
 import { type Platform, PLATFORM_TABLE } from '../platform/platform-table.ts';
+import { COMPOSE_TUTORIAL } from '../util/container.ts';
 import type { DiskLocation } from './candidates/types.ts';
 import { isPlan, type PlannedTarget, type RestorePurpose } from './prepare/purpose.ts';
 import { DEFAULT_NAME, DEFAULT_PEER_URL, type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from './build/targets.ts';
@@ -144,7 +145,7 @@ function refuseUnknownDirectory(platform: DetectedPlatform): WardenError {
   const reason = platform.unknown ?? platform.others?.map((other) => `${other} is not known to belong to this cluster`).join('; ');
   // The volume of a container that was removed has no directory to name.
   const elsewhere =
-    platform.platform === 'docker' ? 'Under Docker Compose, follow docs/tutorials/compose.md' : 'For a StatefulSet, add --manifest';
+    platform.platform === 'docker' ? `Under Docker Compose, follow ${COMPOSE_TUTORIAL}` : 'For a StatefulSet, add --manifest';
   return refused(
     `the plan needs the members' data directory, which this host does not show${reason ? `: ${reason}` : ''}`,
     `add --data-dir DIRECTORY, with ${PLACEHOLDER} for a member's name, and --wal-dir if etcd has one. For all later plans, set restore.dataDir. ${elsewhere}`,
