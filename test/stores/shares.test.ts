@@ -2,7 +2,7 @@
 /** The commands on real NFS and SMB shares. */
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import type { BackupResult } from '../../src/backup/backup.ts';
 import { ensureBundleFiles } from '../../tools/package/bundle-files.ts';
 import { program } from '../../tools/programs.ts';
@@ -36,6 +36,9 @@ beforeAll(async () => {
   await guest.sh(`${etcdScript('/var/lib/etcd', 2379)}
     head -c 700000 /dev/urandom | base64 -w0 | etcdctl put /filler`);
 });
+
+// The WALs of three restores would fill the guest's /var/lib, and with it the store `disk` of later tests.
+afterEach(() => guest.sh('rm -rf /var/lib/mnt'));
 
 afterAll(() => guest?.[Symbol.asyncDispose]());
 
@@ -228,7 +231,8 @@ test('after an NFS server has gone away with unsent data of the spool, the other
     until has_written 2>/dev/null; do [ ! -s ${home}/code ] || { cat ${home}/log ${home}/out; exit 1; }; sleep 0.2; done`);
   await server.withoutNfs(async () => {
     for (let waits = 0; waits < 10; waits += 1) await guest.sh(`for _ in {1..30}; do [ -s ${home}/out ] && break; sleep 1; done`);
-    expect(JSON.parse(await guest.sh(`cat ${home}/out`))).toMatchObject({ outcome: 'partial' });
+    const result = await guest.sh(`[ -s ${home}/out ] || { cat ${home}/log; exit 1; }; cat ${home}/out`);
+    expect(JSON.parse(result)).toMatchObject({ outcome: 'partial' });
     expect(await listIds(`${home}/disk`)).toHaveLength(2);
     // ps reads this file, which blocks while its process is inside execve.
     await guest.sh('sleep 8; timeout -s KILL 20 cat /proc/[0-9]*/stat >/dev/null || [ $? = 1 ]');
