@@ -82,7 +82,14 @@ test('2,000 pipelined requests for the metrics do not starve other clients', asy
   const { port: probes } = new URL(daemon.url);
   const flood = await connectIdle(Number(probes));
   let responses = 0;
-  flood.on('data', (chunk: Buffer) => (responses += String(chunk).split('HTTP/1.1 200').length - 1));
+  const status = 'HTTP/1.1 200';
+  // A status line may span two chunks.
+  let rest = '';
+  flood.on('data', (chunk: Buffer) => {
+    const text = rest + String(chunk);
+    responses += text.split(status).length - 1;
+    rest = text.slice(1 - status.length);
+  });
   flood.write('GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(2_000));
   await until(
     () => Promise.resolve(responses > 0),
@@ -91,7 +98,7 @@ test('2,000 pipelined requests for the metrics do not starve other clients', asy
   expect((await daemon.get('/healthz')).status).toBe(200);
   expect(responses).toBeLessThan(2_000);
   await until(
-    () => Promise.resolve(responses >= 1_990), // A status line may span two chunks.
+    () => Promise.resolve(responses === 2_000),
     () => `only ${responses} responses`,
   );
 });
