@@ -26,7 +26,7 @@ const INCIDENTS = variants<Incident>(
     ['all members are down', [...NO_LEADER, 'EtcdWardenNoQuorum'], ['backup-failed', 'no-quorum'], 2],
   ],
   [
-    ['the quorum is lost', [...NO_LEADER, 'EtcdWardenNoQuorum'], ['no-quorum'], 2],
+    ['the quorum is lost', [...NO_LEADER, 'EtcdWardenNoQuorum'], ['backup-failed', 'no-quorum'], 2],
     ['a member is down', ['EtcdDoctorNoSpareMember'], ['no-spare-member']],
     ['the bucket is down', ['EtcdWardenBackupTooOld'], ['backup-failed', 'store-unreachable', 'too-old']],
     ['the key of the bucket is wrong', ['EtcdWardenBackupTooOld'], ['backup-failed', 'store-unreachable', 'too-old']],
