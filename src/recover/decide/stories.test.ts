@@ -868,3 +868,31 @@ test('it is a limit if the host of a recovery is lost, one joiner goes back with
   script.suffer('n2', 'boots');
   expect([script.writable(), ...script.world.limits]).toEqual([['n2,n3', 'n4'], 'unconnected hosts']);
 });
+
+describe('if a join is interrupted, and its recovery is undone without a store,', () => {
+  function undoDuringJoin(): Script {
+    const script = new Script(2);
+    script.suffer('n1', 'toggles the store');
+    script.suffer('n2', 'stops etcd');
+    recoverOnN1(script, []);
+    recoverOnN1(script, []);
+    script.recover('n2', '--join n1', ({ journal }) => journal?.done.includes('stop-etcd') === true);
+    script.suffer('n2', 'kills recover');
+    script.recover('n1', '--undo');
+    return script;
+  }
+
+  test('it is a limit that the advice does not let the host join', () => {
+    const script = undoDuringJoin();
+    expect(script.recover('n2', '--join n1')).toContain(`has superseded cluster ${script.clusterOn('n1')}`);
+    script.finish();
+    expect([script.writable(), ...script.world.limits]).toEqual([['n1'], 'unconnected hosts']);
+  });
+
+  test('the host joins after it has undone its own join', () => {
+    const script = undoDuringJoin();
+    script.recover('n2', '--undo');
+    script.recover('n2', '--join n1');
+    expect(script.writable()).toEqual(['n1,n2']);
+  });
+});

@@ -8,6 +8,7 @@ import { seeded } from '../random.ts';
 import { acceptCluster, backUp, keepInsteadOfLost, ManualOperator, removeOthers, settle } from './by-hand.ts';
 import { backupsOfferedIn } from './catalog.ts';
 import { declaredOffBy, LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
+import { withdrawnOn } from './facts.ts';
 import { checkLosses, excuseLastCopy, onDisk, showAccount } from './screens.ts';
 import { addAndPromote } from './steps.ts';
 import { type Data, hasMajority, type Host, isPublic, World } from './world.ts';
@@ -72,6 +73,13 @@ function* replaceMember(world: World, host: Host, other: Host): Generator<void, 
     if (!(error instanceof WardenError)) throw error;
     world.note(`${host.name}: ${error.message}`);
   }
+}
+
+/** The journal of an unfinished join has a recovery that was undone, and neither has reached the store. */
+function hasMissedUndo({ hosts, store }: World, { journal }: Host): boolean {
+  if (journal?.mode !== 'join' || journal.state !== 'running') return false;
+  const undone = hosts.flatMap(withdrawnOn).filter(({ id }) => !store.records.some((stored) => stored.id === id));
+  return journal.earlier.some(({ id, withdrawn }) => withdrawn !== true && undone.some((each) => each.id === id));
 }
 
 function isSame(one: Typed, other: Typed): boolean {
@@ -356,6 +364,8 @@ export class Story {
       alive().filter((host) => world.quorums()[0]?.includes(host) !== true || isUnfinished(effectiveRunOf(host.journal)));
     for (let round = 0; outsiders().length > 0 && hasData() && world.isCovered; round++) {
       if (world.isManual && round === MANUAL_ADVICE_ROUNDS) return;
+      if (round === ADVICE_ROUNDS && outsiders().every((host) => hasMissedUndo(world, host)))
+        return world.endGuarantee('unconnected hosts');
       if (round === ADVICE_ROUNDS) world.fail('the advice does not end in a healthy cluster');
       // The operator knows by now which hosts are needed.
       for (const host of world.hosts) host.onlyJoins = false;
