@@ -870,11 +870,10 @@ test('it is a limit if the host of a recovery is lost, one joiner goes back with
 });
 
 describe('if a join is interrupted, and its recovery is undone without a store,', () => {
-  function undoDuringJoin(): Script {
-    const script = new Script(2);
+  function undoDuringJoin(script = new Script(2), firstArgs = OWN_DATA): Script {
     script.suffer('n1', 'toggles the store');
     script.suffer('n2', 'stops etcd');
-    recoverOnN1(script, []);
+    script.recover('n1', firstArgs);
     recoverOnN1(script, []);
     script.recover('n2', '--join n1', ({ journal }) => journal?.done.includes('stop-etcd') === true);
     script.suffer('n2', 'kills recover');
@@ -892,6 +891,17 @@ describe('if a join is interrupted, and its recovery is undone without a store,'
   test('the host joins after it has undone its own join', () => {
     const script = undoDuringJoin();
     script.recover('n2', '--undo');
+    script.recover('n2', '--join n1');
+    expect(script.writable()).toEqual(['n1,n2']);
+  });
+
+  test('a host that was declared lost joins too, after an undo that leaves its old member stopped', () => {
+    const script = new Script(3);
+    script.suffer('n3', 'stops etcd');
+    undoDuringJoin(script, `${OWN_DATA} --lost n2,n3`);
+    script.world.host('n2').onlyJoins = false;
+    script.world.host('n3').isStopped = false;
+    expect(script.recover('n2', '--undo')).toContain('stays stopped');
     script.recover('n2', '--join n1');
     expect(script.writable()).toEqual(['n1,n2']);
   });

@@ -75,11 +75,14 @@ function* replaceMember(world: World, host: Host, other: Host): Generator<void, 
   }
 }
 
-/** The journal of an unfinished join has a recovery that was undone, and neither has reached the store. */
-function hasMissedUndo({ hosts, store }: World, { journal }: Host): boolean {
+/** The journal of an unfinished join has a second recovery. Its undo has started the first one's cluster, and reached no store. */
+function hasMissedUndo(world: World, { journal }: Host): boolean {
   if (journal?.mode !== 'join' || journal.state !== 'running') return false;
-  const undone = hosts.flatMap(withdrawnOn).filter(({ id }) => !store.records.some((stored) => stored.id === id));
-  return journal.earlier.some(({ id, withdrawn }) => withdrawn !== true && undone.some((each) => each.id === id));
+  const running = world.quorums()[0]?.[0]?.data?.clusterId;
+  const isRecovered = journal.earlier.some(({ successor }) => successor === running);
+  const undone = world.hosts.flatMap(withdrawnOn).filter(({ predecessor }) => predecessor === running);
+  const unstored = undone.filter(({ id }) => !world.store.records.some((stored) => stored.id === id));
+  return isRecovered && journal.earlier.some(({ id, withdrawn }) => withdrawn !== true && unstored.some((each) => each.id === id));
 }
 
 function isSame(one: Typed, other: Typed): boolean {
