@@ -33,7 +33,14 @@ test.each(['/srv/etcd', '/var/backups/etcd', '/tmp/etcd'])('%s is on a file syst
 
 test.each([
   ['directly below /', '/nas/etcd', '/nas', undefined, '/nas', /while \/nas hangs: /],
-  ['directly in a home directory', '/root/nas/etcd', '/root/nas', undefined, '/root/nas', /hangs, and the daemon needs a restart/],
+  [
+    'directly in a home directory',
+    '/home/ops/nas/etcd',
+    '/home/ops/nas',
+    undefined,
+    '/home/ops/nas',
+    /hangs, and the daemon needs a restart/,
+  ],
   ['directly in /tmp', '/tmp/nas/etcd', '/tmp/nas', undefined, '/tmp/nas', /hangs, and the daemon needs a restart/],
   ['in a closed directory', '/srv/nas/etcd', '/srv/nas', '/srv', '/srv/nas', /hangs, and the daemon needs a restart/],
   ['that is closed itself', '/srv/nas/etcd', '/srv/nas', '/srv/nas', '/srv/nas/etcd', /hangs, and the daemon needs a restart/],
@@ -44,7 +51,6 @@ test.each([
 test.each([
   ['/home/ops/mounts/disk/etcd', { '/home/ops/mounts/disk': 'ext4' }, undefined, '/home/ops/mounts/disk'],
   ['/home/ops/mounts/disk/etcd', { '/home': 'xfs', '/home/ops/mounts/disk': 'ext4' }, undefined, '/home/ops/mounts/disk'],
-  ['/root/backup/disk/etcd', { '/root/backup/disk': 'ext4' }, undefined, '/root/backup/disk'],
   ['/srv/closed/open/disk/etcd', { '/srv/closed/open/disk': 'ext4' }, '/srv/closed', '/srv/closed/open/disk'],
   ['/home/ops/etcd', { '/home': 'xfs' }, undefined, '/home/ops/etcd'],
   ['/srv/disk/etcd', { '/srv/disk': 'ext4' }, '/srv/disk', '/srv/disk/etcd'],

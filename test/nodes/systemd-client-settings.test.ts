@@ -68,9 +68,9 @@ test.for([
 test('a new certificate is refused before the stop if it does not name the advertised address, or has another CA', async () => {
   const misnamed = await restart([...urls('https'), 'advertise-client-urls=https://other.test:2379', ...SERVER_FILES, ...CLIENT_AUTH]);
   expect(misnamed).toMatchObject({ code: 14, output: expect.stringContaining('does not name other.test') });
-  await a.write('/root/clients-ca.crt', createCa('the CA of the clients').certificate);
-  const foreign = await restart([...urls('https'), ...SERVER_FILES], ...PLAIN, '--cacert', '/root/clients-ca.crt');
-  expect(foreign).toMatchObject({ code: 14, output: expect.stringContaining('is not signed by /root/clients-ca.crt') });
+  await a.write('/etc/clients-ca.crt', createCa('the CA of the clients').certificate);
+  const foreign = await restart([...urls('https'), ...SERVER_FILES], ...PLAIN, '--cacert', '/etc/clients-ca.crt');
+  expect(foreign).toMatchObject({ code: 14, output: expect.stringContaining('is not signed by /etc/clients-ca.crt') });
 });
 
 test('turning on TLS with client certificates succeeds, and reminds of the daemon', async () => {
@@ -92,8 +92,8 @@ test('turning off TLS succeeds, and members with the other scheme are not called
 test('another port is checked without the password', async () => {
   await etcd.etcdctl(b, 'user', 'add', 'root:secret');
   await etcd.etcdctl(b, 'auth', 'enable');
-  await a.write('/root/password', 'secret', '600');
-  await expectCaughtUp(restart(urls('http', 2479), ...PLAIN, '--user', 'root', '--password-file', '/root/password'));
+  await a.write('/run/password', 'secret', '600');
+  await expectCaughtUp(restart(urls('http', 2479), ...PLAIN, '--user', 'root', '--password-file', '/run/password'));
   await etcd.etcdctl(b, '--user=root:secret', 'auth', 'disable');
 });
 

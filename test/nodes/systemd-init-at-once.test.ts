@@ -42,15 +42,15 @@ test('one host generates the key, and the others are refused until they get it',
     const init = ['etcd-warden', 'init', '--yes', '--encrypt', '--to', store];
     expect(await host.attempt(init, bucket)).toMatchObject({ code: 14, stderr: expect.stringContaining('--identity-file') });
     expect(await host.succeeds(`test -e ${IDENTITY}`)).toBe(false);
-    await host.write('/root/identity', identity, '600');
-    expect(await host.sh([...init, '--identity-file', '/root/identity'], bucket)).not.toContain('cannot decrypt');
+    await host.write('/home/ops/identity', identity, '600');
+    expect(await host.sh([...init, '--identity-file', '/home/ops/identity'], bucket)).not.toContain('cannot decrypt');
   }
 });
 
 test('hosts with keys of their own each take a backup that they can read, and the later ones are warned', async () => {
   const { generateIdentity } = await import('age-encryption');
-  for (const host of hosts) await host.write('/root/identity', await generateIdentity(), '600');
-  const results = await initAtOnce(`--identity-file /root/identity --to ${bucket.address}/given`);
+  for (const host of hosts) await host.write('/home/ops/identity', await generateIdentity(), '600');
+  const results = await initAtOnce(`--identity-file /home/ops/identity --to ${bucket.address}/given`);
   expect(results.map(({ code }) => code)).toEqual([0, 0, 0]);
   expect(results.filter(({ stdout }) => stdout.includes('identity of this host cannot decrypt'))).toHaveLength(2);
 
