@@ -82,7 +82,9 @@ function hasMissedUndo(world: World, { journal }: Host): boolean {
   const isRecovered = journal.earlier.some(({ successor }) => successor === running);
   const undone = world.hosts.flatMap(withdrawnOn).filter(({ predecessor }) => predecessor === running);
   const unstored = undone.filter(({ id }) => !world.store.records.some((stored) => stored.id === id));
-  return isRecovered && journal.earlier.some(({ id, withdrawn }) => withdrawn !== true && unstored.some((each) => each.id === id));
+  const believed = journal.earlier.filter(({ withdrawn }) => withdrawn !== true);
+  const believesUndone = believed.some(({ id }) => unstored.some((each) => each.id === id));
+  return isRecovered && believesUndone;
 }
 
 function isSame(one: Typed, other: Typed): boolean {
