@@ -181,6 +181,22 @@ test('after an undo without the store, another host does not recover beside the 
   expect([await victim.listVoters(b), await victim.read(b, 'key')]).toEqual([['m1', 'm2'], 'after the undo']);
 });
 
+test('an interrupted join that has missed an undo is refused, and succeeds after its own undo', async () => {
+  const victim = await startVictim(site, ['q1', 'q2'], '3.6');
+  const [a, b] = victim.hosts;
+  const join = ['--join', a.address];
+  await b.sh('systemctl stop etcd');
+  await recover(a, ['--from-data-dir', DATA]);
+  await recover(a, ['--from-data-dir', DATA]);
+  await recover(b, join, { crashAt: 'recover-stop-etcd' });
+  await recover(a, ['--undo']);
+  await untilWritten(victim, a, 'after the undo');
+  expect(await recover(b, join, { code: 1 })).toContain('has superseded cluster');
+  await recover(b, ['--undo']);
+  await recover(b, join);
+  expect([await victim.listVoters(b), await victim.read(b, 'key')]).toEqual([['q1', 'q2'], 'after the undo']);
+});
+
 test('hosts that join during a recovery, and are then cut off, are neither overlooked nor undone beside it', async () => {
   const victim = await startVictim(site, ['o1', 'o2', 'o3'], '3.6');
   const [a, b, c] = victim.hosts;
