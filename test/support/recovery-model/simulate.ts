@@ -87,6 +87,13 @@ function hasMissedUndo(world: World, { journal }: Host): boolean {
   return isRecovered && believesUndone;
 }
 
+/** The limit excuses the refused joins, but no lost write. */
+function endWithoutJoiners(world: World): void {
+  const leader = world.quorums()[0]![0]!;
+  if (settle(world, leader)) checkLosses(world, leader.data!);
+  world.endGuarantee('unconnected hosts');
+}
+
 function isSame(one: Typed, other: Typed): boolean {
   if (one.host !== other.host || one.command.mode !== other.command.mode || one.command.named !== other.command.named) return false;
   return one.command === other.command || JSON.stringify(one.command) === JSON.stringify(other.command);
@@ -369,8 +376,7 @@ export class Story {
       alive().filter((host) => world.quorums()[0]?.includes(host) !== true || isUnfinished(effectiveRunOf(host.journal)));
     for (let round = 0; outsiders().length > 0 && hasData() && world.isCovered; round++) {
       if (world.isManual && round === MANUAL_ADVICE_ROUNDS) return;
-      if (round === ADVICE_ROUNDS && outsiders().every((host) => hasMissedUndo(world, host)))
-        return world.endGuarantee('unconnected hosts');
+      if (round === ADVICE_ROUNDS && outsiders().every((host) => hasMissedUndo(world, host))) return endWithoutJoiners(world);
       if (round === ADVICE_ROUNDS) world.fail('the advice does not end in a healthy cluster');
       // The operator knows by now which hosts are needed.
       for (const host of world.hosts) host.onlyJoins = false;
