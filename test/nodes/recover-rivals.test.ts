@@ -1,6 +1,6 @@
 // @programs debian-root etcd-3.6 ip versitygw
 /** Recoveries that are interrupted, repeated or run twice. Each test has its own cluster. */
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { Host, partition } from '../support/nodes/host.ts';
 import { recover, untilWaiting, warden } from '../support/nodes/recovery.ts';
 import { addHostWithProduct, startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
@@ -181,20 +181,37 @@ test('after an undo without the store, another host does not recover beside the 
   expect([await victim.listVoters(b), await victim.read(b, 'key')]).toEqual([['m1', 'm2'], 'after the undo']);
 });
 
-test('an interrupted join that has missed an undo is refused, and succeeds after its own undo', async () => {
-  const victim = await startVictim(site, ['q1', 'q2'], '3.6');
-  const [a, b] = victim.hosts;
-  const join = ['--join', a.address];
-  await b.sh('systemctl stop etcd');
-  await recover(a, ['--from-data-dir', DATA]);
-  await recover(a, ['--from-data-dir', DATA]);
-  await recover(b, join, { crashAt: 'recover-stop-etcd' });
-  await recover(a, ['--undo']);
-  await untilWritten(victim, a, 'after the undo');
-  expect(await recover(b, join, { code: 1 })).toContain('has superseded cluster');
-  await recover(b, ['--undo']);
-  await recover(b, join);
-  expect([await victim.listVoters(b), await victim.read(b, 'key')]).toEqual([['q1', 'q2'], 'after the undo']);
+describe('an interrupted join that has missed an undo', () => {
+  async function missUndo(victim: Victim, lost: string): Promise<void> {
+    const [a, b, c] = victim.hosts;
+    await Promise.all([b.sh('systemctl stop etcd'), c.powerOff()]);
+    await recover(a, ['--from-data-dir', DATA, '--lost', lost]);
+    await recover(a, ['--from-data-dir', DATA]);
+    await recover(b, ['--join', a.address], { crashAt: 'recover-stop-etcd' });
+    await recover(a, ['--undo']);
+    await untilWritten(victim, a, 'after the undo');
+    expect(await recover(b, ['--join', a.address], { code: 1 })).toContain('has superseded cluster');
+  }
+
+  test('succeeds after that undo is repeated with the store', async () => {
+    const victim = await startVictim(site, ['q1', 'q2', 'q3'], '3.6');
+    const [a, b] = victim.hosts;
+    const from = ['--from', `${bucket.address}-q`];
+    await backUp(a, from[1]);
+    await missUndo(victim, 'q2,q3');
+    await recover(a, ['--undo', ...from], bucket);
+    await recover(b, ['--join', a.address, ...from], bucket);
+    expect([await victim.listVoters(b), await victim.read(b, 'key')]).toEqual([['q1', 'q2'], 'after the undo']);
+  });
+
+  test('succeeds without a store after its own undo', async () => {
+    const victim = await startVictim(site, ['r1', 'r2', 'r3'], '3.6');
+    const [a, b] = victim.hosts;
+    await missUndo(victim, 'r2,r3');
+    await recover(b, ['--undo']);
+    await recover(b, ['--join', a.address]);
+    expect([await victim.listVoters(b), await victim.read(b, 'key')]).toEqual([['r1', 'r2'], 'after the undo']);
+  });
 });
 
 test('hosts that join during a recovery, and are then cut off, are neither overlooked nor undone beside it', async () => {

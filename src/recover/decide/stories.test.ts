@@ -888,6 +888,24 @@ describe('if a join is interrupted, and its recovery is undone without a store,'
     expect([script.writable(), ...script.world.limits]).toEqual([['n1'], 'unconnected hosts']);
   });
 
+  test('that limit excuses no lost write', () => {
+    const script = undoDuringJoin();
+    script.world.acknowledged.push(9999);
+    expect(() => script.finish()).toThrow('write 9999 is lost');
+  });
+
+  test('the host joins after the undo is repeated with the store, and a lost host that returns finds no old member', () => {
+    const script = new Script(3);
+    script.suffer('n3', 'loses power');
+    undoDuringJoin(script, `${OWN_DATA} --lost n2,n3`);
+    script.suffer('n1', 'toggles the store');
+    script.recover('n1', '--undo');
+    script.revive('n3');
+    expect(script.writable()).toEqual(['n1']);
+    script.recover('n2', '--join n1');
+    expect(script.writable()).toEqual(['n1,n2']);
+  });
+
   test('the host joins after it has undone its own join', () => {
     const script = undoDuringJoin();
     script.recover('n2', '--undo');
