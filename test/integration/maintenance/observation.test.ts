@@ -6,6 +6,7 @@ import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { openMaintenanceClient } from '../../../src/etcd/kv/maintenance-client.ts';
 import type { MemberState } from '../../../src/maintenance/planner/types.ts';
+import { openMetrics } from '../../../src/maintenance/observe/metrics.ts';
 import { openObserver } from '../../../src/maintenance/observe/observer.ts';
 import type { Observation } from '../../../src/maintenance/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
@@ -131,18 +132,25 @@ describe.each(minorsUnderTest())('one member of etcd %s', (minor) => {
   });
 
   test('HashKV calls from other clients are detected, and disappear when they stop', async () => {
-    const hashing = { on: true };
-    const { rpc } = cluster.members[0]!;
-    // Some calls are always in flight, because each scans the entire database and they run one at a time.
-    const hashClients = Array.from({ length: 6 }, async () => {
-      while (hashing.on) await rpc.call('etcdserverpb.Maintenance/HashKV', encode(), { timeoutMs: 30_000 });
-    });
+    const [member] = cluster.members;
+    const call = (method: string): Promise<unknown> =>
+      member!.rpc.call(`etcdserverpb.Maintenance/${method}`, encode(), { timeoutMs: 120_000 });
+    const metrics = openMetrics(cluster.access(), maintenanceConfig().metrics);
+    const untilShown = (field: 'defragmentCalls' | 'hashCalls'): Promise<void> =>
+      until(async () => (await metrics.read(member!.endpoint))[field] === 1, `${field} did not become 1`);
+    // A short call can end while etcd collects its metrics. This one waits for a defragmentation, which waits for the stream.
+    const stream = await stalledSnapshot(member!);
+    const calls = [call('Defragment')];
     try {
-      await until(async () => ((await probeOnlyMember(cluster)).gauges?.hashCalls ?? 0) > 0, 'the HashKV calls were not detected');
+      await untilShown('defragmentCalls');
+      // The defragmentation now holds its locks.
+      await expect(probe(cluster)).rejects.toMatchObject({ code: 'timeout' });
+      calls.push(call('HashKV'));
+      await untilShown('hashCalls');
     } finally {
-      hashing.on = false;
+      stream.close();
+      await Promise.all(calls);
     }
-    await Promise.all(hashClients);
     await until(async () => (await probeOnlyMember(cluster)).gauges?.hashCalls === 0, 'HashKV calls are still reported');
   });
 
