@@ -38,15 +38,23 @@ export function isWritingToShare(): boolean {
  * @returns false if closing the files may still block
  */
 export function handOverShareFiles(shell: string | undefined): boolean {
-  const open = orUndefined(() => readdirSync('/proc/self/fd').map(Number)) ?? [];
-  const descriptors = filterOnShare(open.filter((descriptor) => descriptor >= FIRST_FILE_DESCRIPTOR));
+  const descriptors = listOpenOnShare();
   if (descriptors.length === 0) return true;
   const mayHaveUnsentData = descriptors.some(isWritable);
   if (shell === undefined) return !mayHaveUnsentData;
-  if (mayHaveUnsentData && !canClose(shell, descriptors)) return false;
+  if (mayHaveUnsentData && !canClose(shell, descriptors)) {
+    // The shell also fails to start if another thread has just closed one of the files.
+    const hasClosedSome = listOpenOnShare().length < descriptors.length;
+    return hasClosedSome && handOverShareFiles(shell);
+  }
   // `read` returns once our end of the pipe is closed.
   startWith(descriptors, shell, 'read _');
   return true;
+}
+
+function listOpenOnShare(): number[] {
+  const open = orUndefined(() => readdirSync('/proc/self/fd').map(Number)) ?? [];
+  return filterOnShare(open.filter((descriptor) => descriptor >= FIRST_FILE_DESCRIPTOR));
 }
 
 /** Lets a shell exit with copies of the files. It becomes a zombie only after it has closed them. */
