@@ -103,16 +103,16 @@ test("a timer's service mounts the share, and starts without a mount that fails,
 });
 
 test('a store in a home directory is bound without the files beside its mount, and gets the timeout of that mount', async () => {
-  const host = await addHost('home', '/root/backup/nas');
-  await host.sh('echo secret >/root/backup/admin.conf; sed -i s/infinity/200/ /etc/fstab; systemctl daemon-reload');
-  await host.sh('systemctl stop /root/backup/nas; systemctl daemon-reload; systemctl start /root/backup/nas');
-  const { warnings } = await init(host, ['--to', DISK, '--to', '/root/backup/nas/etcd']);
-  expect(warnings.join()).toContain('needs a restart whenever /root/backup/nas is mounted');
-  expect(await host.sh('systemctl cat etcd-warden-mounts')).toContain('timeout 200 systemctl start /root/backup/nas');
-  await host.sh('systemctl stop /root/backup/nas');
+  const host = await addHost('home', '/home/ops/backup/nas');
+  await host.sh('echo secret >/home/ops/backup/admin.conf; sed -i s/infinity/200/ /etc/fstab; systemctl daemon-reload');
+  await host.sh('systemctl stop /home/ops/backup/nas; systemctl daemon-reload; systemctl start /home/ops/backup/nas');
+  const { warnings } = await init(host, ['--to', DISK, '--to', '/home/ops/backup/nas/etcd']);
+  expect(warnings.join()).toContain('needs a restart whenever /home/ops/backup/nas is mounted');
+  expect(await host.sh('systemctl cat etcd-warden-mounts')).toContain('timeout 200 systemctl start /home/ops/backup/nas');
+  await host.sh('systemctl stop /home/ops/backup/nas');
   expect(await listStoresServed(host)).toEqual([DISK, EXPORT]);
   await host.sh('systemctl start etcd-warden');
-  expect(await host.sh(`ls -A /proc/${await host.property('etcd-warden', 'MainPID')}/root/root/backup`)).toBe('nas\n');
+  expect(await host.sh(`ls -A /proc/${await host.property('etcd-warden', 'MainPID')}/root/home/ops/backup`)).toBe('nas\n');
 });
 
 test.each([
