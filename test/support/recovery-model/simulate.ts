@@ -82,9 +82,9 @@ function hasMissedUndo(world: World, { journal }: Host): boolean {
   const isRecovered = journal.earlier.some(({ successor }) => successor === running);
   const undone = world.hosts.flatMap(withdrawnOn).filter(({ predecessor }) => predecessor === running);
   const unstored = undone.filter(({ id }) => !world.store.records.some((stored) => stored.id === id));
-  const believed = journal.earlier.filter(({ withdrawn }) => withdrawn !== true);
-  const believesUndone = believed.some(({ id }) => unstored.some((each) => each.id === id));
-  return isRecovered && believesUndone;
+  const inForce = journal.earlier.filter(({ withdrawn }) => withdrawn !== true);
+  const reliesOnUndone = inForce.some(({ id }) => unstored.some((each) => each.id === id));
+  return isRecovered && reliesOnUndone;
 }
 
 /** The limit excuses the refused joins, but no lost write. */
