@@ -9,7 +9,7 @@ import { maximum, orUndefined } from '../values.ts';
 import { isShare, mountOf, parseMounts } from '../mounts.ts';
 
 const FIRST_FILE_DESCRIPTOR = 3;
-/** A close without unsent data needs no server. */
+/** A close without unsent data needs no server, and a queued close only needs a processor. */
 const CLOSE_TIMEOUT_MS = 2_000;
 const CLOSE_POLL_MS = 10;
 
@@ -38,15 +38,14 @@ export function isWritingToShare(): boolean {
  * @returns false if closing the files may still block
  */
 export function handOverShareFiles(shell: string | undefined): boolean {
+  if (listOpenOnShare().length === 0) return true;
+  // Another thread may be about to close a file. The shell would then fail to start, or inherit its own pipe instead.
+  waitUntil(areOtherThreadsAsleep);
   const descriptors = listOpenOnShare();
   if (descriptors.length === 0) return true;
   const mayHaveUnsentData = descriptors.some(isWritable);
   if (shell === undefined) return !mayHaveUnsentData;
-  if (mayHaveUnsentData && !canClose(shell, descriptors)) {
-    // The shell also fails to start if another thread has just closed one of the files.
-    const hasClosedSome = listOpenOnShare().length < descriptors.length;
-    return hasClosedSome && handOverShareFiles(shell);
-  }
+  if (mayHaveUnsentData && !canClose(shell, descriptors)) return false;
   // `read` returns once our end of the pipe is closed.
   startWith(descriptors, shell, 'read _');
   return true;
@@ -60,11 +59,27 @@ function listOpenOnShare(): number[] {
 /** Lets a shell exit with copies of the files. It becomes a zombie only after it has closed them. */
 function canClose(shell: string, descriptors: readonly number[]): boolean {
   const pid = startWith(descriptors, shell, 'exit')?.pid;
-  if (pid === undefined) return false;
+  return pid !== undefined && waitUntil(() => stateOf(`/proc/${pid}`) === 'Z');
+}
+
+/** Each thread is idle or blocked. An `exit` listener gives them no further work. */
+function areOtherThreadsAsleep(): boolean {
+  const threads = orUndefined(() => readdirSync('/proc/self/task')) ?? [];
+  const others = threads.filter((thread) => Number(thread) !== process.pid);
+  return others.every((thread) => stateOf(`/proc/self/task/${thread}`) !== 'R');
+}
+
+/** Returns the letter that `ps` shows for a process or a thread. */
+function stateOf(directory: string): string | undefined {
+  const status = orUndefined(() => readFileSync(`${directory}/status`, 'utf8')) ?? '';
+  return /^State:\s+(\w)/m.exec(status)?.[1];
+}
+
+/** Blocks the main thread. Returns false after the timeout. */
+function waitUntil(condition: () => boolean): boolean {
   const sleeper = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   for (let waitedMs = 0; waitedMs < CLOSE_TIMEOUT_MS; waitedMs += CLOSE_POLL_MS) {
-    const status = orUndefined(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '';
-    if (/^State:\s+Z/m.test(status)) return true;
+    if (condition()) return true;
     Atomics.wait(sleeper, 0, 0, CLOSE_POLL_MS);
   }
   return false;
