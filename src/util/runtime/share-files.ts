@@ -62,7 +62,7 @@ function canClose(shell: string, descriptors: readonly number[]): boolean {
   return pid !== undefined && waitUntil(() => stateOf(`/proc/${pid}`) === 'Z');
 }
 
-/** Each thread is idle or blocked. An `exit` listener gives them no further work. */
+/** An `exit` listener queues no further work. Only a thread that waits for a working share can still close a file later. */
 function areOtherThreadsAsleep(): boolean {
   const threads = orUndefined(() => readdirSync('/proc/self/task')) ?? [];
   const others = threads.filter((thread) => Number(thread) !== process.pid);
