@@ -35,6 +35,14 @@ test("npm test needs only the distribution's etcd and one S3 server", () => {
   expect(MODES.core).toEqual(['etcd-any', 'versitygw']);
 });
 
+test('no integration test of CI waits for Kubernetes, which is built while the tests on systemd hosts run', () => {
+  const paths = globSync('test/integration/**/*.test.ts', { cwd: ROOT }).filter((path) => !EXTENDED_FILES.includes(path));
+  expect(paths.length).toBeGreaterThan(CORE_FILES.length);
+  const needsKubernetes = (path: string): boolean =>
+    declaredPrograms(readFileSync(join(ROOT, path), 'utf8')).some((name) => name === 'kube-apiserver' || name === 'kubeadm');
+  expect(paths.filter(needsKubernetes)).toEqual([]);
+});
+
 test('each node test of test:slow exists', () => {
   expect(SHORT_NODES_FILES.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
 });

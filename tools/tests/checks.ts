@@ -40,55 +40,89 @@ export const CORE_FILES = ['everyday', 'http/daemon', 'http/healthcheck', 'store
 
 /** Only `npm run test:all` runs these slow files. Each comment names the tests that cover the main case in CI. */
 export const EXTENDED_FILES = [
-  'backup/disk', // backup/headroom, store/local-disk
+  'backup/advisory', // backup/several-stores, store/faults
+  'backup/disk', // store/local-disk, and the unit tests of the headroom
+  'backup/headroom', // store/local-disk, and its unit tests
   'backup/intake', // cli/backup, backup/proof
   'backup/lagging-survivor', // backup/history
   'backup/limits', // doctor/backups, backup/safeguards
   'backup/locks', // etcd/coordination
+  'backup/other-names', // backup/safeguards
+  'backup/other-owner', // backup/clones
   'backup/power-loss', // backup/crash
   'backup/same-ids', // backup/clones
   'backup/slow-stores', // backup/several-stores
   'backup/strays', // etcd/probe, etcd/coordination
+  'cli/init-again', // systemd-init on nodes
   'cli/names', // the unit tests of quoting
   'cli/restore-plan', // restore/plan
+  'cli/slips', // cli/file-names, cli/restore
+  'cli/unattended', // cli/backup, systemd-once on nodes
+  'compatibility/last-release', // compatibility/stored-data
+  'daemon/causes', // daemon/daemon, doctor/certificates
   'daemon/handover', // etcd/coordination
+  'daemon/once', // systemd-once and tutorial-cronjob on nodes
   'daemon/one-endpoint', // etcd/known-members
+  'daemon/recording', // changes/record, changes/restore
   'daemon/repair', // daemon/damage-soak
   'daemon/store-missing', // daemon/damage-soak
+  'daemon/upgrade', // compatibility/stored-data
+  'daemon/watch', // its unit tests
+  'daemon/year-soak', // telemetry/alerts, and the unit tests of retention
   'doctor/advice', // doctor/members, doctor/quota
   'doctor/disputes', // doctor/succession
   'doctor/leadership', // its unit tests
   'doctor/replication', // doctor/wrong-data
+  'doctor/settings', // doctor/members, doctor/upgrade
   'etcd/reach', // etcd/balancer
   'etcd/separate-clusters', // etcd/probe, restore/check
   'etcd/stream-faults', // archive/snapshots, etcd/dead-host
   'etcd/third-party-client', // maintenance/round, member/replace
   'image', // the tests on Kubernetes nodes
+  'inspect/accidents', // cli/inspect
   'inspect/faults', // backup/verify, cli/inspect
-  'kubernetes/chart-values', // kubernetes/chart
-  'kubernetes/keys', // kubernetes/apiserver
+  'kubernetes/apiserver', // systemd-api-server and control-plane on nodes
+  'kubernetes/chart', // control-plane and tutorial-cronjob on nodes
+  'kubernetes/chart-values', // kubernetes/chart-guards, kubernetes/chart-merge
+  'kubernetes/deleted-namespace', // control-plane on nodes
+  'kubernetes/keys', // systemd-api-server on nodes
   'kubernetes/send-program', // recover-statefulset-short on nodes
   'maintenance/dead-host', // maintenance/nospace-recovery
+  'maintenance/faults-defrag', // maintenance/round, maintenance/troubled-member
   'maintenance/faults-nospace', // maintenance/nospace-recovery, daemon/maintenance
-  'maintenance/faults-pauses-and-crashes', // maintenance/faults-defrag
+  'maintenance/faults-pauses-and-crashes', // maintenance/round, maintenance/troubled-member
   'maintenance/faults-preconditions', // maintenance/disk-room, and the planner's unit tests
   'maintenance/observation', // maintenance/round
-  'maintenance/without-backups', // daemon/once, daemon/maintenance
+  'maintenance/quota', // daemon/maintenance, maintenance/nospace-recovery
+  'maintenance/quota-kubernetes', // maintenance/compactor, daemon/maintenance
+  'maintenance/without-backups', // daemon/maintenance, systemd-once on nodes
   'member/direct-check', // systemd-client-settings on nodes
   'member/list', // member/replace, doctor/members
   'member/replace-interrupted', // member/replace
   'member/replace-releases', // member/replace
+  'node-releases', // everyday, with the pinned Node
+  'package', // readme on nodes, for the npm package
   'restore/accepted', // restore/check, doctor/succession
   'restore/addresses', // restore/clusters
   'restore/drill', // daemon/drill
+  'restore/emptied-acceptance', // restore/emptied
+  'restore/losses', // restore/last-writes
+  'restore/lost-restore', // restore/emptied
   'restore/member-traces', // restore/damaged-database
+  'restore/other-tool', // backup/history, restore/check
   'restore/patroni', // restore/leader-keys
+  'restore/pods-quota', // restore/quota
   'restore/survivor-variants', // restore/survivor
   'restore/upgrade', // restore/versions
+  'runs/report', // its unit tests
   'store/azure-crash', // store/s3-crash, store/azure-conformance
-  'store/azure-faults', // store/s3-faults, store/azure-conformance
+  'store/azure-faults', // store/azure-conformance, store/faults
   'store/google-conformance', // store/s3-conformance, store/google
+  'store/s3-faults', // store/s3-conformance, store/s3-crash, store/faults
   'store/services', // store/s3-conformance
+  'telemetry/dashboard-panels', // telemetry/dashboard
+  'telemetry/etcd-alerts', // telemetry/alerts
+  'telemetry/incidents', // telemetry/alert-scenarios, telemetry/routing
 ].map((name) => `test/integration/${name}.test.ts`);
 
 /** The short form of `npm run test:nodes`. Those with Kubernetes share one cluster, and none of them resets it. */
