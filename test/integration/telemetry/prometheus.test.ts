@@ -1,6 +1,6 @@
 // @programs etcd-3.6 prometheus
 /** A real Prometheus scrapes a real daemon and a real etcd, using the shipped rules. */
-import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
@@ -89,6 +89,8 @@ describe.for(prometheusReleasesUnderTest())('%s', (release) => {
   });
 
   test('fires an alert when backups fail consecutively, and resolves it when they succeed again', async () => {
+    // The first backup creates the directory.
+    await until(() => existsSync(store), logTails);
     expect(await firing()).not.toContain('EtcdWardenBackupsFail');
     renameSync(store, `${store}.away`);
     writeFileSync(store, 'a file instead of the directory');
