@@ -58,6 +58,16 @@ describe('the job queue', () => {
     expect(jobs.kinds()).toEqual(['index', 'backup']);
   });
 
+  test('starts a key index before later drills, which would otherwise hold up the next prune for as long as any is due', async () => {
+    const { queue, jobs } = start();
+    queue.submit({ kind: 'drill', request: { cluster: 'a' } });
+    queue.submit({ kind: 'index', request: { cluster: 'a' } });
+    queue.submit({ kind: 'drill', request: { cluster: 'b' } });
+    jobs.started[0]!.resolve([]);
+    await settle();
+    expect(jobs.kinds()).toEqual(['drill', 'index']);
+  });
+
   test('cuts a running backup short if another is waiting, and starts the next one while the key index is built', async () => {
     const { queue, jobs } = start();
     queue.submit(backup('a'));

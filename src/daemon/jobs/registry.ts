@@ -101,9 +101,10 @@ export const JOBS = {
     exclusive: false,
     run: async (request: DrillRequest, context) => (await import('../../drill/drill.ts')).drill(request, context),
   },
+  /** The next inventory and prune of its cluster wait for it, so later drills must not overtake it. */
   index: {
     lane: 'heavy',
-    order: 1,
+    order: 0,
     exclusive: false,
     run: (request: ClusterRequest, context) =>
       withClusterStores(request, context, async (stores, cluster) => {
@@ -178,7 +179,7 @@ export const JOBS = {
   },
   join: {
     lane: 'heavy',
-    order: 2,
+    order: 1,
     exclusive: false,
     run: async ({ cluster }: ClusterRequest, context) => {
       const [{ joinChanges }, { checkDeletedObjects }] = await Promise.all([
