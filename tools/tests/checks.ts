@@ -40,9 +40,9 @@ export const CORE_FILES = ['everyday', 'http/daemon', 'http/healthcheck', 'store
 
 /** Only `npm run test:all` runs these slow files. Each comment names the tests that cover the main case in CI. */
 export const EXTENDED_FILES = [
-  'backup/advisory', // backup/several-stores, store/faults
+  'backup/advisory', // the unit tests of unchecked findings
   'backup/disk', // store/local-disk, and the unit tests of the headroom
-  'backup/headroom', // store/local-disk, and its unit tests
+  'backup/headroom', // its unit tests
   'backup/intake', // cli/backup, backup/proof
   'backup/lagging-survivor', // backup/history
   'backup/limits', // doctor/backups, backup/safeguards
@@ -58,7 +58,7 @@ export const EXTENDED_FILES = [
   'cli/restore-plan', // restore/plan
   'cli/slips', // cli/file-names, cli/restore
   'cli/unattended', // cli/backup, systemd-once on nodes
-  'compatibility/last-release', // compatibility/stored-data
+  'compatibility/last-release', // compatibility/stored-data, for earlier releases
   'daemon/causes', // daemon/daemon, doctor/certificates
   'daemon/handover', // etcd/coordination
   'daemon/once', // systemd-once and tutorial-cronjob on nodes
