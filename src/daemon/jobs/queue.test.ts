@@ -58,14 +58,14 @@ describe('the job queue', () => {
     expect(jobs.kinds()).toEqual(['index', 'backup']);
   });
 
-  test('starts a key index before later drills, which would otherwise hold up the next prune for as long as any is due', async () => {
+  test.each(['index', 'join'] as const)('starts the job %s before later drills, which may run back to back', async (kind) => {
     const { queue, jobs } = start();
     queue.submit({ kind: 'drill', request: { cluster: 'a' } });
-    queue.submit({ kind: 'index', request: { cluster: 'a' } });
+    queue.submit({ kind, request: { cluster: 'a' } });
     queue.submit({ kind: 'drill', request: { cluster: 'b' } });
     jobs.started[0]!.resolve([]);
     await settle();
-    expect(jobs.kinds()).toEqual(['drill', 'index']);
+    expect(jobs.kinds()).toEqual(['drill', kind]);
   });
 
   test('cuts a running backup short if another is waiting, and starts the next one while the key index is built', async () => {

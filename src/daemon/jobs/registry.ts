@@ -23,7 +23,7 @@ export type Lane = 'backup' | 'maintenance' | 'cut' | 'heavy' | 'copy' | 'light'
 
 interface Job {
   readonly lane: Lane;
-  /** In each lane, the waiting job with the lowest number starts first. */
+  /** In each lane, the waiting job with the lowest number starts first. Heavy jobs share one, because a drill may always be due. */
   readonly order: number;
   /** The job locks its cluster in etcd, so no other exclusive job may run there at the same time. */
   readonly exclusive: boolean;
@@ -101,7 +101,6 @@ export const JOBS = {
     exclusive: false,
     run: async (request: DrillRequest, context) => (await import('../../drill/drill.ts')).drill(request, context),
   },
-  /** The next inventory and prune of its cluster wait for it, so later drills must not overtake it. */
   index: {
     lane: 'heavy',
     order: 0,
@@ -179,7 +178,7 @@ export const JOBS = {
   },
   join: {
     lane: 'heavy',
-    order: 1,
+    order: 0,
     exclusive: false,
     run: async ({ cluster }: ClusterRequest, context) => {
       const [{ joinChanges }, { checkDeletedObjects }] = await Promise.all([
