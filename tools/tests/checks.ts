@@ -63,6 +63,7 @@ export const EXTENDED_FILES = [
   'daemon/handover', // etcd/coordination
   'daemon/once', // systemd-once and tutorial-cronjob on nodes
   'daemon/one-endpoint', // etcd/known-members
+  'daemon/reconfigure', // daemon/daemon, http/reload
   'daemon/recording', // changes/record, changes/restore
   'daemon/repair', // daemon/damage-soak
   'daemon/store-missing', // daemon/damage-soak
@@ -72,6 +73,7 @@ export const EXTENDED_FILES = [
   'doctor/advice', // doctor/members, doctor/quota
   'doctor/disputes', // doctor/succession
   'doctor/leadership', // its unit tests
+  'doctor/member-disk', // its unit tests
   'doctor/replication', // doctor/wrong-data
   'doctor/settings', // doctor/members, doctor/upgrade
   'etcd/reach', // etcd/balancer
@@ -81,6 +83,7 @@ export const EXTENDED_FILES = [
   'image', // the tests on Kubernetes nodes
   'inspect/accidents', // cli/inspect
   'inspect/faults', // backup/verify, cli/inspect
+  'inspect/live-comparison', // restore/preview, cli/inspect
   'kubernetes/apiserver', // systemd-api-server and control-plane on nodes
   'kubernetes/chart', // control-plane and tutorial-cronjob on nodes
   'kubernetes/chart-values', // kubernetes/chart-guards, kubernetes/chart-merge
@@ -101,6 +104,7 @@ export const EXTENDED_FILES = [
   'member/replace-interrupted', // member/replace
   'member/replace-releases', // member/replace
   'node-releases', // everyday, with the pinned Node
+  'notify/endings', // notify/notify, and its unit tests
   'package', // readme on nodes, for the npm package
   'restore/accepted', // restore/check, doctor/succession
   'restore/addresses', // restore/clusters
@@ -111,6 +115,7 @@ export const EXTENDED_FILES = [
   'restore/member-traces', // restore/damaged-database
   'restore/other-tool', // backup/history, restore/check
   'restore/patroni', // restore/leader-keys
+  'restore/plan-reading', // restore/plan
   'restore/pods-quota', // restore/quota
   'restore/survivor-variants', // restore/survivor
   'restore/upgrade', // restore/versions
