@@ -3,6 +3,7 @@
 import { dirname } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { SHARED } from '../support/nodes/network.ts';
+import { HOME } from '../support/nodes/shell.ts';
 import { startEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type InitOutput, untilSucceeds } from '../support/nodes/systemd/service.ts';
@@ -53,6 +54,11 @@ async function listStoresServed(host: SystemdHost): Promise<string[]> {
   await host.sh(`touch /run/mark; systemctl start etcd-warden-once || true`, { timeoutMs: 120_000 });
   const manifests = await host.sh(`find ${DISK} ${EXPORT} -name '*.r[0-9]*.json' -newer /run/mark`);
   return [DISK, EXPORT].filter((directory) => manifests.includes(directory));
+}
+
+/** Lists a directory as the service sees it in its mount namespace. */
+async function listAsService(host: SystemdHost, directory: string): Promise<string> {
+  return host.sh(`ls -A /proc/${await host.property('etcd-warden', 'MainPID')}/root${directory}`);
 }
 
 test.each([
@@ -112,7 +118,7 @@ test('a store in a home directory is bound without the files beside its mount, a
   await host.sh('systemctl stop /home/ops/backup/nas');
   expect(await listStoresServed(host)).toEqual([DISK, EXPORT]);
   await host.sh('systemctl start etcd-warden');
-  expect(await host.sh(`ls -A /proc/${await host.property('etcd-warden', 'MainPID')}/root/home/ops/backup`)).toBe('nas\n');
+  expect(await listAsService(host, '/home/ops/backup')).toBe('nas\n');
 });
 
 test.each([
@@ -150,10 +156,10 @@ test('the empty mount point of a noauto mount is refused only as a store, until 
 
 test('the service reads a configuration in /root, and sees nothing else there', async () => {
   const host = await addHost('root', '/srv/nas');
-  await host.write('/root/private', 'text');
-  await init(host, ['--to', DISK, '--config', '/root/warden/config.yaml']);
+  await host.write(`${HOME}/private`, 'text');
+  await init(host, ['--to', DISK, '--config', `${HOME}/warden/config.yaml`]);
   await host.sh('systemctl start etcd-warden');
-  expect(await host.sh(`ls -A /proc/${await host.property('etcd-warden', 'MainPID')}/root/root`)).toBe('warden\n');
+  expect(await listAsService(host, HOME)).toBe('warden\n');
 });
 
 test('the init of the last release succeeds again, and a drop-in that differs is refused until it is moved aside', async () => {
@@ -161,7 +167,7 @@ test('the init of the last release succeeds again, and a drop-in that differs is
   const built = await buildCommit(LAST_RELEASE, temporaryDirectory('release'));
   await site.network.copyIn(dirname(dirname(built)), `${SHARED}/last`);
   await host.write('/home/ops/a', 'text', '600');
-  const flags = ['--encrypt', '--to', DISK, '--to', '/srv/nas/etcd', '--to', '/root/backups', '--backup-files', '/home/ops/a'];
+  const flags = ['--encrypt', '--to', DISK, '--to', '/srv/nas/etcd', '--to', `${HOME}/backups`, '--backup-files', '/home/ops/a'];
   await init(host, flags, `${SHARED}/last/bin/etcd-warden`);
   const readDropIns = 'cat /etc/systemd/system/etcd-warden{,-once}.service.d/init.conf';
   const before = await host.sh(readDropIns);

@@ -3,6 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { HOME } from '../support/nodes/shell.ts';
 import { ETCD_PKI, startEtcd, type SystemdEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { initAndStart, untilReady, untilSucceeds } from '../support/nodes/systemd/service.ts';
@@ -27,8 +28,8 @@ beforeAll(async () => {
   await site.installProduct(central);
   await startEtcd([central]);
   billing = await startEtcd([remote], { tls: true });
-  await copyCertificates('/root');
-  addBilling = `cd /root; etcd-warden init --yes --cluster billing --endpoints ${billing.clientUrl(remote)} --cacert ca.pem --cert client.pem --key client-key.pem`;
+  await copyCertificates(HOME);
+  addBilling = `cd ${HOME}; etcd-warden init --yes --cluster billing --endpoints ${billing.clientUrl(remote)} --cacert ca.pem --cert client.pem --key client-key.pem`;
 
   await central.start(['node', '-e', HEARTBEAT_SERVER], PINGS);
   await central.write('/etc/credstore/etcd-warden.heartbeat-url', 'http://127.0.0.1:8080/main', '600');
@@ -128,7 +129,7 @@ test('repeating either command changes nothing', async () => {
 
 test('the service backs it up without the copied files, and without the heartbeat of the first cluster', async () => {
   await central.sh(
-    `rm /root/*.pem; systemctl stop etcd-warden; : >${PINGS}; systemctl start etcd-warden-once; systemctl start etcd-warden`,
+    `rm ${HOME}/*.pem; systemctl stop etcd-warden; : >${PINGS}; systemctl start etcd-warden-once; systemctl start etcd-warden`,
   );
   expect(await countBackups('billing')).toBeGreaterThan(1);
   await central.sh(`: >${PINGS}; etcd-warden backup --cluster billing`);
@@ -170,9 +171,9 @@ test('a third cluster gets its password, and certificates that others renew', as
   await untilSucceeds(remote, `${etcdctl} user add root:hidden`);
   await remote.sh(`${etcdctl} user grant-role root root; ${etcdctl} auth enable`);
   await copyCertificates('/etc/search');
-  await central.write('/root/password', 'hidden\n', '600');
+  await central.write(`${HOME}/password`, 'hidden\n', '600');
 
-  const flags = `--cluster search --cacert /etc/search/ca.pem --user root --password-file /root/password`;
+  const flags = `--cluster search --cacert /etc/search/ca.pem --user root --password-file ${HOME}/password`;
   expect(await central.sh(`ETCDCTL_ENDPOINTS=${url} etcd-warden init --yes --json ${flags}`)).not.toContain('hidden');
   expect(await central.sh(`stat -c %a /etc/credstore/etcd-warden.search.etcd-password; cat ${CONFIG}`)).toMatch(/^600\n(?!.*hidden)/s);
   await untilReady(central);
