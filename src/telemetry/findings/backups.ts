@@ -1,5 +1,5 @@
 import { actWithNote } from './remedy.ts';
-import type { FindingRow } from './types.ts';
+import type { BackupFindingRow } from './types.ts';
 
 /** Replaces the text of `backup-failed` for a backup that is stored. */
 export const SHORTFALL_TEXT = {
@@ -22,6 +22,7 @@ export const BACKUP_FINDINGS = {
   'no-backup': {
     verdict: 'bad',
     unready: true,
+    endangersRestore: 'yes',
     title: 'there is no complete backup',
     why: 'If the cluster is lost now, its data is lost, unless one of several stores has a backup.',
     act: 'Run `etcd-warden backup`: it takes a backup or reports the problem.',
@@ -30,6 +31,7 @@ export const BACKUP_FINDINGS = {
   'backups-unknown': {
     verdict: 'bad',
     unready: true,
+    endangersRestore: 'yes',
     title: 'the backups cannot be listed',
     why: 'They may be intact, but this host can neither confirm nor restore them.',
     ...actWithNote('Fix the access to the store.', '`etcd-warden config check --connect` retests all stores.'),
@@ -38,6 +40,7 @@ export const BACKUP_FINDINGS = {
   'too-old': {
     verdict: 'bad',
     unready: true,
+    endangersRestore: 'yes',
     title: 'the newest backup is too old',
     why: 'A restore would lose everything written since that backup, unless one of several stores has a newer backup.',
     act: 'Run `etcd-warden backup`: it takes a backup or reports the problem.',
@@ -46,6 +49,7 @@ export const BACKUP_FINDINGS = {
   'future-backup': {
     verdict: 'warn',
     unready: true,
+    endangersRestore: 'partly',
     title: 'the newest backup is dated in the future',
     why: 'Until that date, the backup looks recent and hides the fact that later backups are missing.',
     act: 'Correct the clock and run `etcd-warden backup`. After the next backup, you can delete the misdated backup: `etcd-warden delete ID`.',
@@ -53,6 +57,7 @@ export const BACKUP_FINDINGS = {
   },
   'time-doubtful': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'some backups have wrong timestamps',
     why: 'A clock was wrong, or a member was lagging. `prune` keeps these backups longer, and a restore by time does not select them.',
     act: 'Correct the clock on the host that takes the backups. `etcd-warden list` shows when the data is actually from. The finding clears when these backups are removed.',
@@ -61,6 +66,7 @@ export const BACKUP_FINDINGS = {
   'newest-suspect': {
     verdict: 'bad',
     unready: true,
+    endangersRestore: 'yes',
     title: 'the newest backup is suspect',
     why: "The backup is damaged, or its data differs from the members' data. A member may be corrupt.",
     act: 'Keep this backup and the earlier ones with `etcd-warden hold ID` until you know which member is corrupt. If it is the only member, restore it with `etcd-warden recover latest`.',
@@ -69,6 +75,7 @@ export const BACKUP_FINDINGS = {
   'verification-failed': {
     verdict: 'bad',
     unready: true,
+    endangersRestore: 'yes',
     title: 'the newest backup in a store is damaged',
     why: "The backup's content has changed since it was written, so it cannot be restored from this store.",
     act: 'Take a new backup or copy an intact backup from another store, then check the disk.',
@@ -77,6 +84,7 @@ export const BACKUP_FINDINGS = {
   'drill-failed': {
     verdict: 'bad',
     unready: true,
+    endangersRestore: 'yes',
     title: 'a restore drill produced the wrong data',
     why: 'A real restore from this store would not reproduce the data that was backed up.',
     act: 'Use `etcd-warden drill ID` to find a backup that restores correctly.',
@@ -85,6 +93,7 @@ export const BACKUP_FINDINGS = {
   'drill-overdue': {
     verdict: 'warn',
     unready: true,
+    endangersRestore: 'no',
     title: 'no restore drill has succeeded recently',
     why: 'Only a drill shows that the backup, the decryption keys and the binaries work together.',
     act: 'Run `etcd-warden drill` on a host with enough free disk space.',
@@ -93,6 +102,7 @@ export const BACKUP_FINDINGS = {
   'store-missing': {
     verdict: 'bad',
     unready: true,
+    endangersRestore: 'yes',
     title: 'the directory of a store is empty or missing',
     why: "The store's disk is probably not mounted, so the store receives no backups.",
     ...actWithNote('Mount the disk.', 'If you replaced the disk, accept the empty directory: `etcd-warden accept-store PATH`.'),
@@ -100,6 +110,7 @@ export const BACKUP_FINDINGS = {
   },
   'store-unreachable': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'a store cannot be read',
     why: 'New backups go only to the other stores, which prune backups in the meantime only if they run short of space.',
     act: 'Fix the connection or the permissions: `etcd-warden config check --connect` shows the cause. The daemon or the next `run --once` then copies the missing backups.',
@@ -107,6 +118,7 @@ export const BACKUP_FINDINGS = {
   },
   'store-refuses': {
     verdict: 'bad',
+    endangersRestore: 'no',
     title: 'a store rejects new backups',
     why: 'The next backup will not reach this store.',
     act: 'Fix the reported cause. `etcd-warden config check --connect` retests all stores.',
@@ -114,6 +126,7 @@ export const BACKUP_FINDINGS = {
   },
   'root-role-missing': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'the etcd user may not take snapshots',
     why: 'With these credentials, every backup and every defragmentation fails.',
     act: 'Grant the root role to the user, or configure a user that has it.',
@@ -121,6 +134,7 @@ export const BACKUP_FINDINGS = {
   },
   'copies-missing': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'a store is missing recent backups',
     why: 'If the other stores are lost, only old backups remain.',
     act: 'Run `etcd-warden copy --missing`: it copies the backups or reports the problem.',
@@ -128,6 +142,7 @@ export const BACKUP_FINDINGS = {
   },
   'base-backup-missing': {
     verdict: 'warn',
+    endangersRestore: 'partly',
     title: 'a store lacks a backup that its change log needs',
     why: 'If the other stores are lost, some points in time cannot be restored.',
     act: 'Run `etcd-warden copy --missing`: it copies the backup or reports the problem.',
@@ -135,6 +150,7 @@ export const BACKUP_FINDINGS = {
   },
   'backups-lost': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'a store has lost backups or changes that retention keeps',
     why: 'They were deleted or damaged. The daemon copies them from another store or takes a new backup, but the cause may remove those too.',
     act: 'Set `expireAfter` for the store if a lifecycle rule or a job removes backups by design. Otherwise check the access log of the bucket, or the disk. The finding clears 6 hours after the last loss: docs/reference/detection.md.',
@@ -142,6 +158,7 @@ export const BACKUP_FINDINGS = {
   },
   'lifecycle-conflict': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'the lifecycle rules of a store conflict with retention',
     why: 'A store expires and archives objects by their age, regardless of retention rules, holds and the change log.',
     act: 'Change the lifecycle rule, or give the store retention rules that fit it. Copy held backups to a store without expiry: docs/reference/stores.md.',
@@ -149,6 +166,7 @@ export const BACKUP_FINDINGS = {
   },
   'retention-failed': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'old backups or changes could not be removed',
     why: 'The store grows until it is full.',
     act: 'Fix the reported cause. If this host must not delete, set `appendOnly: true` for the store. The daemon retries after the next backup.',
@@ -156,6 +174,7 @@ export const BACKUP_FINDINGS = {
   },
   'backups-dropped': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'a store removed backups that another store may lack',
     why: 'The store kept them beyond its own retention rules until it ran short of space. The backup history of the other store, or point-in-time recovery from its change log, may have a gap.',
     act: 'Fix the other store: `etcd-warden config check --connect` shows the cause. Until then, free up space, and protect the backups that you need with `etcd-warden hold ID`. The finding clears 25 hours after the last removal.',
@@ -163,6 +182,7 @@ export const BACKUP_FINDINGS = {
   },
   'store-filling': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'a store is running short of space',
     why: 'The backups that its retention rules keep do not fit on its disk. The store rejects new backups when the disk is full, or before they take the space that etcd or the kubelet needs.',
     act: 'Free up space, move the store to a larger disk, or give it shorter retention rules (docs/guides/backups.md). The finding clears with the next backup after that.',
@@ -170,6 +190,7 @@ export const BACKUP_FINDINGS = {
   },
   'backup-failed': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'the last backup failed',
     why: 'Unless a later attempt succeeds, the newest backup will become too old.',
     act: 'Fix the reported cause. You do not need to restart the daemon.',
@@ -178,6 +199,7 @@ export const BACKUP_FINDINGS = {
   },
   'backup-unproved': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'no backup has been proved against a member recently',
     why: 'A backup can be readable and still differ from the cluster. Only a hash comparison with a member detects this.',
     act: 'For a large database, raise `proof.maxStall`, or set `proof.window` to a quiet time.',
@@ -185,6 +207,7 @@ export const BACKUP_FINDINGS = {
   },
   'backup-unsigned': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'some backups have no trusted signature',
     why: 'Restores and retention ignore these backups. If they are not yours, another user or process can write to the store.',
     act: "Review the backups with `etcd-warden list`. If they are yours, run `etcd-warden sign`. Otherwise rotate the store's credentials.",
@@ -192,6 +215,7 @@ export const BACKUP_FINDINGS = {
   },
   'encryption-stopped': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'backups are in plain text, although earlier ones were encrypted',
     why: 'Anyone who can read the store can read all data in them, including Secrets.',
     act: 'Release 1.10.0 or earlier has stored them. Upgrade and set `encryption.recipients` wherever backups are taken, and take a backup. Then delete those that `etcd-warden list` shows as not encrypted. If you intend the change, take one backup with `etcd-warden backup --accept-less-protection`.',
@@ -199,6 +223,7 @@ export const BACKUP_FINDINGS = {
   },
   'identity-mismatch': {
     verdict: 'bad',
+    endangersRestore: 'yes',
     title: 'the age identity of this host cannot decrypt the newest backup',
     why: 'Unless the matching identity exists elsewhere, nobody can restore it. Retention keeps the last backup that this host can decrypt, but that one becomes outdated.',
     act: 'Add the new identity to the identity file. Or add the public key of this identity to `encryption.recipients` wherever backups are taken, and take a backup. If only other hosts should decrypt, remove the identity from this host.',
@@ -206,6 +231,7 @@ export const BACKUP_FINDINGS = {
   },
   'signing-stopped': {
     verdict: 'warn',
+    endangersRestore: 'partly',
     title: 'backups are not signed, although earlier ones were',
     why: 'A host with `signing.trusted` does not restore them, and a host without it cannot tell them from forged ones.',
     act: 'Set `signing.key` wherever backups are taken, and take a backup. If you intend the change, take one backup with `etcd-warden backup --accept-less-protection`.',
@@ -213,6 +239,7 @@ export const BACKUP_FINDINGS = {
   },
   'host-files-stopped': {
     verdict: 'warn',
+    endangersRestore: 'partly',
     title: 'backups lack host files that earlier ones had',
     why: 'Retention keeps the last backup with these files, but they become outdated.',
     act: 'Correct `backup.files` or the permissions wherever backups are taken, and take a backup. If you intend the change, take one backup with `etcd-warden backup --accept-less-protection`.',
@@ -220,6 +247,7 @@ export const BACKUP_FINDINGS = {
   },
   'encryption-key-missing': {
     verdict: 'bad',
+    endangersRestore: 'yes',
     title: 'a restored API server would be unable to read some data',
     why: 'Some values in etcd are encrypted with a key that is missing from the encryption configuration. The running API server either still has the key in memory or cannot read these objects either.',
     act: 'Add the key back to the encryption configuration of each API server. Remove an old key only after all objects have been rewritten: docs/reference/backups.md.',
@@ -227,6 +255,7 @@ export const BACKUP_FINDINGS = {
   },
   'encryption-key-removed': {
     verdict: 'warn',
+    endangersRestore: 'partly',
     title: 'older backups need an encryption key that was removed',
     why: 'After a restore of one of these backups, the API server could not read the objects that this key encrypted.',
     act: 'Add the key back below the current one, and keep it until retention has removed these backups. If the key is lost, delete them. With the encryption configuration in `backup.files`, each backup has its own keys: docs/reference/backups.md.',
@@ -234,6 +263,7 @@ export const BACKUP_FINDINGS = {
   },
   'v2-data-not-backed-up': {
     verdict: 'warn',
+    endangersRestore: 'partly',
     title: 'data in the v2 store is not backed up',
     why: 'An etcd snapshot contains only v3 data. A restore would lose everything that clients such as older Patroni and flannel wrote through the v2 API.',
     act: 'Move these clients to the v3 API, then delete the v2 data or remove --enable-v2. Until then, save it separately, for example with `curl ENDPOINT/v2/keys?recursive=true`.',
@@ -241,6 +271,7 @@ export const BACKUP_FINDINGS = {
   },
   'etcd-too-new': {
     verdict: 'warn',
+    endangersRestore: 'partly',
     title: 'this version of etcd-warden cannot restore backups of this etcd',
     why: 'A newer etcd may store its data differently. Backups continue, but restores and drills are refused.',
     act: 'Upgrade etcd-warden. Until then, restore with `etcd-warden export ID snapshot.db` and `etcdutl snapshot restore` of that etcd release.',
@@ -248,6 +279,7 @@ export const BACKUP_FINDINGS = {
   },
   'encryption-keys-untried': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'the keys for encrypted data are unknown',
     why: 'Without these encryption keys, a restored API server cannot read the encrypted objects. Recovery then depends on a copy of the keys outside the cluster.',
     act: "Let etcd-warden read the API server's encryption configuration: docs/reference/backups.md. In the Helm chart, set `controlPlane.encryptionConfig` to its path on the nodes. The systemd service needs it as a credential: docs/reference/systemd.md. If the file is not found, set `kubernetes.encryptionConfig`. `kubernetes.checkKeys: false` disables this check.",
@@ -255,6 +287,7 @@ export const BACKUP_FINDINGS = {
   },
   'files-incomplete': {
     verdict: 'warn',
+    endangersRestore: 'partly',
     title: 'the stored files lack the keys of the control plane',
     why: 'A preset in `backup.files` stands for these keys, but etcd-warden cannot see or read them. After the loss of all control-plane nodes, the cluster could not be rebuilt.',
     act: 'In the Helm chart, set `controlPlane.backupFiles=true`. Otherwise run etcd-warden on a control-plane node with permission to read the files, and add a custom certificate directory to `backup.files`. If the backup names the encryption configuration, store that file, or set `kubernetes.checkFiles: false` if you keep it elsewhere. The next backup clears this finding.',
@@ -262,6 +295,7 @@ export const BACKUP_FINDINGS = {
   },
   'files-stale': {
     verdict: 'warn',
+    endangersRestore: 'partly',
     title: 'the backups have the old content of a replaced host file',
     why: 'The file is mounted alone into the service or the pod, and such a mount does not follow a replacement. A restore would bring back the old file.',
     act: 'Restart the daemon that took the backup: run `systemctl restart etcd-warden` on its host, or restart its pod. The next backup clears this finding.',
@@ -269,6 +303,7 @@ export const BACKUP_FINDINGS = {
   },
   'control-plane-keys-missing': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'the backups can restore the cluster, but not rebuild it',
     why: 'A new control plane needs the CA and the service account key. With other ones, it rejects all nodes and tokens.',
     act: 'Store these files with `backup.files` (docs/guides/backups.md), or in the Helm chart with `controlPlane.backupFiles=true`. If you keep them elsewhere, set `kubernetes.checkFiles: false`. The next backup clears this finding.',
@@ -276,6 +311,7 @@ export const BACKUP_FINDINGS = {
   },
   'files-of-other-cluster': {
     verdict: 'warn',
+    endangersRestore: 'partly',
     title: 'stored certificates or keys belong to a different cluster',
     why: "A new control plane built from these files would reject all of the cluster's nodes and tokens.",
     act: 'Take the backups on a control-plane node of this cluster, or correct `backup.files`.',
@@ -284,6 +320,7 @@ export const BACKUP_FINDINGS = {
   'members-disagree': {
     verdict: 'bad',
     unready: true,
+    endangersRestore: 'yes',
     title: 'members have different data',
     why: 'A member is corrupt, so clients get inconsistent responses. etcd itself may not have detected this yet.',
     act: 'Replace the corrupt member. `etcd-warden doctor` identifies the member and prints the command.',
@@ -292,6 +329,7 @@ export const BACKUP_FINDINGS = {
   'generation-unaccepted': {
     verdict: 'warn',
     unready: true,
+    endangersRestore: 'yes',
     title: "the cluster's history does not continue from its earlier backups",
     why: 'The endpoints point to a different cluster, or the cluster was restored or emptied. etcd-warden prunes no old backups until you accept the change.',
     ...actWithNote(
@@ -309,6 +347,7 @@ export const BACKUP_FINDINGS = {
   },
   'writes-left-behind': {
     verdict: 'bad',
+    endangersRestore: 'yes',
     title: 'the stores have writes that the cluster may have lost',
     why: 'The members were rolled back, emptied or restored from older data, and clients work with that state. Unless the cluster was emptied, its next backup becomes `latest`, although an earlier one has those writes.',
     ...actWithNote(
@@ -326,6 +365,7 @@ export const BACKUP_FINDINGS = {
   },
   'changes-behind': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'the change log is not reaching the stores',
     why: 'If the cluster is lost now, the changes that have not reached a store may be lost with it.',
     act: 'Fix the reported cause. In the meantime, the daemon keeps the change log in its local directory (`changes.folder`).',
@@ -334,6 +374,7 @@ export const BACKUP_FINDINGS = {
   'changes-broken': {
     verdict: 'bad',
     unready: true,
+    endangersRestore: 'yes',
     title: 'the newest changes cannot be restored',
     why: 'A segment of the change log is missing or damaged in all stores. No later change can be restored until there is a new backup.',
     act: 'Run `etcd-warden backup`: it takes a backup or reports the problem.',
@@ -341,6 +382,7 @@ export const BACKUP_FINDINGS = {
   },
   'changes-gap': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'some points in time cannot be restored',
     why: 'The change log has a gap. Every backup, and every point in time outside the gap, can still be restored.',
     act: 'Check the daemon log for why recording stopped, or for a lost segment. If etcd compacted these changes before they were recorded, make it keep its history longer.',
@@ -348,6 +390,7 @@ export const BACKUP_FINDINGS = {
   },
   'backups-hidden': {
     verdict: 'bad',
+    endangersRestore: 'yes',
     title: 'backups were deleted, but the store still keeps them',
     why: 'A deleted or overwritten backup is still locked, or is newer than every visible backup. Retention never does this; ransomware does. The old versions may be the only copies, and a lifecycle rule can expire them.',
     act: 'Find out who deleted them, and keep the old versions. `list`, `restore` and `export` read them with --include-deleted: docs/guides/stores.md.',
@@ -355,6 +398,7 @@ export const BACKUP_FINDINGS = {
   },
   'old-versions-stay': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'a bucket keeps deleted backups',
     why: 'The bucket has versioning enabled, but no lifecycle rule that expires noncurrent versions. Deleted backups therefore still incur storage costs.',
     act: 'Add a lifecycle rule that expires noncurrent versions: docs/guides/stores.md.',
@@ -362,6 +406,7 @@ export const BACKUP_FINDINGS = {
   },
   'default-event-hold': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'a bucket holds every backup indefinitely',
     why: 'The bucket puts an event hold on every new object. Such a hold lasts until it is released, and etcd-warden releases none. So `prune` removes nothing, and the storage costs keep growing.',
     act: 'Give the bucket a fixed default retention period instead, and release the holds of old backups: docs/reference/stores.md.',
@@ -369,6 +414,7 @@ export const BACKUP_FINDINGS = {
   },
   'store-ephemeral': {
     verdict: 'warn',
+    endangersRestore: 'partly',
     title: 'backups are on no persistent volume',
     why: "The store is in the container's own file system, or on an emptyDir of its pod. Its backups are lost when the container or the pod is removed or created again, as in an upgrade.",
     act: 'Copy the backups out with `docker cp`, or from a pod with `export`: docs/reference/reconfigure.md. Then mount a persistent volume at the path of the store, or use a bucket: docs/tutorials/compose.md. If something else copies the backups out, set `ephemeral: true` for the store.',
@@ -376,6 +422,7 @@ export const BACKUP_FINDINGS = {
   },
   'shared-device': {
     verdict: 'warn',
+    endangersRestore: 'no',
     title: 'backups are on the same disk as etcd',
     why: "Writing a backup delays etcd's WAL writes, which can trigger a leader election. If the disk fails, both the data and these backups are lost.",
     act: 'Keep backups on a different disk or in an object store. Until then, limit the write rate with `backup.maxRate`.',
@@ -388,4 +435,4 @@ export const BACKUP_FINDINGS = {
       alert: 'none-command-only',
     },
   },
-} as const satisfies Readonly<Record<string, FindingRow>>;
+} as const satisfies Readonly<Record<string, BackupFindingRow>>;

@@ -53,7 +53,7 @@ export function findingTextOf({
   readonly isUnreached?: true;
   readonly isShortfall?: true;
 }): FindingText {
-  const { behavior: _behavior, ...text } = FINDINGS[code];
+  const { behavior: _behavior, endangersRestore: _danger, ...text } = FINDINGS[code];
   if (isShortfall === true) return { ...text, ...SHORTFALL_TEXT };
   return isUnreached === true ? { ...text, ...UNREACHED_TEXT } : text;
 }

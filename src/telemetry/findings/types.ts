@@ -27,7 +27,22 @@ export interface FindingText {
 export interface FindingRow extends FindingText {
   /** It appears in no output. */
   readonly behavior: Behavior;
+  /** Default: `no`. */
+  readonly endangersRestore?: RestoreDanger;
 }
+
+/** For a finding about backups, no default is safe. */
+export interface BackupFindingRow extends FindingRow {
+  readonly endangersRestore: RestoreDanger;
+}
+
+/** What a finding means for a restore. That decides whether a cluster is protected. */
+export type RestoreDanger =
+  /** A restore may fail, or lose more writes than `backup.maxAge` allows. The cluster is not protected, and `status` fails. */
+  | 'yes'
+  /** The newest data comes back, but not everything else, or not in every way. No summary calls the cluster protected. */
+  | 'partly'
+  | 'no';
 
 /** How the daemon, its notifications and the alerts treat a finding. All fields are required, because no default is safe. */
 export interface Behavior {
