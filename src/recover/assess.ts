@@ -237,6 +237,7 @@ function newRebuild(
     acceptSuspect,
     etcdVersion: prepared.minor.minor,
     kubernetes: prepared.request.source.kubernetes === true,
+    auth: prepared.summary?.auth,
     sourceHosts: sourceHostsOf(prepared),
     controlPlane: planned?.controlPlane,
   };

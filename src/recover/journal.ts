@@ -186,6 +186,8 @@ export interface Rebuild extends ConfirmedRebuild, KeptSource {
   readonly acceptSuspect: boolean;
   readonly etcdVersion: string;
   readonly kubernetes: boolean;
+  /** Whether the data has authentication enabled. Undefined if that is unknown, as in older journals. */
+  readonly auth?: boolean | undefined;
   /** Set if the recovery also builds the kubeadm control plane of this host. */
   readonly controlPlane?: NewControlPlane | undefined;
 }

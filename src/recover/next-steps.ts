@@ -5,8 +5,9 @@ import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import type { Attempts, SetAsideData } from '../platform/attempts/read.ts';
 import { stopPods, unparkPods } from '../platform/static-pods.ts';
+import { clientSteps, NEWER_OBJECTS_NOTE, RESTART_CLIENTS, restartCaches } from '../restore/plan/clients.ts';
 import { joinCommand } from '../restore/plan/old-members.ts';
-import { NEWER_OBJECTS_NOTE, PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartCaches } from '../restore/plan/step.ts';
+import { PRIMARY_FIRST_NOTE } from '../restore/plan/step.ts';
 import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
 import { memberArgument } from '../util/names.ts';
 import { hostOf } from '../util/net/host.ts';
@@ -172,10 +173,12 @@ type Restarted = Pick<RebuildJournal, 'rebuild' | 'apiServers'> & { readonly mem
 /** @param journal undefined after the undo of a join, which does not record what the data is for */
 export function restartSteps(journal: Restarted | undefined, after: 'recovered' | 'undone'): Step[] {
   const notes = after === 'recovered' && journal?.rebuild.omitsLeaderKeys === true ? [PRIMARY_FIRST_NOTE] : [];
-  if (journal?.rebuild.kubernetes !== true) return [{ ...RESTART_CLIENTS, notes, isRoutine: true, decision: true }];
+  const facts = { hasStaleTokens: journal?.rebuild.auth !== false };
+  if (journal?.rebuild.kubernetes !== true) return clientSteps({ ...RESTART_CLIENTS, notes, isRoutine: true, decision: true }, facts);
   const lacksNewerObjects = after === 'recovered' && journal.rebuild.source.kind !== 'disk';
   const caches = { ...restartCaches('API servers'), isRoutine: true, notes: lacksNewerObjects ? [NEWER_OBJECTS_NOTE, ...notes] : notes };
-  return journal.member?.platform === 'kubeadm' && after === 'recovered' ? [caches] : [restartApiServers(journal, after), caches];
+  const hasRestartedApiServers = journal.member?.platform === 'kubeadm' && after === 'recovered';
+  return [...(hasRestartedApiServers ? [] : [restartApiServers(journal, after)]), ...clientSteps(caches, facts)];
 }
 
 function restartApiServers({ member, rebuild, apiServers = [] }: Restarted, after: 'recovered' | 'undone'): Step {

@@ -65,6 +65,7 @@ function rebuildOf({ platform, size, source }: Situation): Rebuild {
     lost: source === 'disk' ? others : [],
     source: source === 'disk' ? { kind: 'disk', path: DATA_DIR } : { kind: 'backup', id: BACKUP, time: TIME },
     kubernetes: platform === 'kubeadm',
+    auth: false,
     etcdVersion: '3.6',
   } as unknown as Rebuild;
 }

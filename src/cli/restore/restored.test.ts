@@ -158,10 +158,8 @@ describe('the result of a restore', () => {
     );
   });
 
-  test('says that the way back undoes the bump, and spares Patroni', () => {
-    expect(screenOf({ platform: 'plain', members: ONE, into: 'in place' })).toMatch(
-      /SWAP\n.*undoes a bump: restart the clients, except Patroni/,
-    );
+  test('says that the way back undoes the bump', () => {
+    expect(screenOf({ platform: 'plain', members: ONE, into: 'in place' })).toMatch(/SWAP\n.*undoes a bump: restart the clients again/);
   });
 
   test('says where each of two ways back leads', () => {

@@ -182,7 +182,7 @@ function rollbackText({ rollbacks, brief, plan }: FinishedRestore): Text {
   return [
     headingOf(around !== undefined, hasOtherHosts),
     indentedCommands(commands, INDENT),
-    'this deletes no data, but undoes a bump: restart the clients, except Patroni',
+    'this deletes no data, but undoes a bump: restart the clients again',
     [...new Set(byMember.map(destinationText))],
     earlier.map((rollback) => earlierText({ ...rollback, command: printed(rollback.command) })),
     hasOtherHosts && earlier.length > 0 && 'go back to the same cluster on all hosts',

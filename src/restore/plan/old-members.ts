@@ -155,7 +155,7 @@ function onRestoredHosts(planned: PlanStep, { platform }: PlanInput, members: re
   return { ...planned, where: `each restored member's host (${namesOf(members)})` };
 }
 
-const INTERRUPTING: ReadonlySet<PlanStepName> = new Set(['stop-clients', 'stop-etcd', 'restart-caches']);
+const INTERRUPTING: ReadonlySet<PlanStepName> = new Set(['stop-clients', 'stop-etcd', 'restart-logins', 'restart-caches']);
 
 function sparingOriginal(planned: PlanStep, original: readonly MemberAddresses[]): PlanStep {
   if (!INTERRUPTING.has(planned.name)) return planned;

@@ -675,6 +675,15 @@ describe('the revision bump', () => {
   });
 });
 
+test.each(['plain', 'systemd', 'kubeadm', 'k3s'] as const)('with authentication, a plan on %s restarts Patroni too', (platform) => {
+  for (const auth of [true, undefined]) {
+    const plan = planOf(plannedInput({ platform, source: plannedSource({ auth }) }));
+    expect(stepOf(plan, 'restart-logins').title).toBe('restart each client that logs in with a password, Patroni too');
+    expect(stepOf(plan, 'restart-logins').notes.join()).toContain('stop Patroni on the standbys, restart it on the primary');
+    expect(stepOf(plan, 'restart-caches').title).toBe('restart the clients that watch or cache keys');
+  }
+});
+
 test('a plan that omits leader keys says in which order Patroni stops and starts', () => {
   const notesOf = (leaderKeys: 'omit' | undefined): string[] => {
     const plan = planOf(plannedInput({ content: { ...FULL_CONTENT, leaderKeys }, source: plannedSource({ kubernetes: false }) }));

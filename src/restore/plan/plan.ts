@@ -5,6 +5,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { formatBytes } from '../../util/units.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
 import { initialClusterOf } from '../build/identity.ts';
+import { withClientSteps } from './clients.ts';
 import { prepareHosts, sourceCommand } from './commands.ts';
 import { knownClientUrls, lostTlsWarnings, memberPlans } from './members.ts';
 import { withOldMembers } from './old-members.ts';
@@ -37,12 +38,13 @@ export function planRestore(input: PlanInput): RestorePlan {
 }
 
 function planParts(input: PlanInput): PlanParts {
-  if (input.planPods !== undefined) return input.planPods(input);
+  const pods = input.planPods?.(input);
+  if (pods !== undefined) return { ...pods, steps: withClientSteps(pods.steps, input) };
   const { rancher } = PLATFORM_TABLE[input.platform];
   const stepsOnRancher = input.rancherNode?.managedBy === undefined ? rancherSteps : managedSteps;
-  if (rancher !== undefined) return { members: [], steps: stepsOnRancher(input, rancher) };
+  if (rancher !== undefined) return { members: [], steps: withClientSteps(stepsOnRancher(input, rancher), input) };
   const members = memberPlans(input);
-  return { members, steps: withOldMembers(memberSteps(input, members), input, members) };
+  return { members, steps: withOldMembers(withClientSteps(memberSteps(input, members), input), input, members) };
 }
 
 const REVISION_CACHE_REASON = 'API servers, kubelets and controllers cache revisions, and miss changes when the revision goes backward';

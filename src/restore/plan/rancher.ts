@@ -15,7 +15,8 @@ import { hostOf } from '../../util/net/host.ts';
 import { quote } from '../../util/quote.ts';
 import { and, pipe, withInput } from '../../util/script.ts';
 import { beforeRestoreSuffix, exportCommand, exportedFile, needsCopyToHosts } from './commands.ts';
-import { command, RESTART_CLIENTS, restartCaches, restartControllers, ssh, step } from './step.ts';
+import { RESTART_CLIENTS, restartCaches, restartControllers } from './clients.ts';
+import { command, ssh, step } from './step.ts';
 import { exportToStagingDir, receiveOn, removalOf } from './staging.ts';
 import type { PlanInput, PlanStep } from './types.ts';
 

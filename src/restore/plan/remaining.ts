@@ -6,10 +6,11 @@ import { killPods, RESTART_KUBELET, unparkPods } from '../../platform/static-pod
 import type { Command, Step } from '../../step.ts';
 import { capitalize } from '../../util/words.ts';
 import { described, sequence } from '../../util/script.ts';
+import { clientFactsOf, clientSteps, RESTART_CLIENTS, restartControllers } from './clients.ts';
 import { kubeadmConfigReminders, settingsToChange } from './configure.ts';
 import { losesTls, LOST_TLS_NOTE } from './members.ts';
 import { planRestore } from './plan.ts';
-import { KEEP_PATRONI_NOTE, PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartControllers } from './step.ts';
+import { KEEP_PATRONI_NOTE, PRIMARY_FIRST_NOTE } from './step.ts';
 import { certificateNotes, hasApiServers, manualStartOf, unitsOf, usesOtherKubernetes } from './steps.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
@@ -155,18 +156,17 @@ function startKubernetes({ input, planned }: Remaining): Step[] {
 }
 
 function restartClients({ input, planned }: Remaining): Step[] {
-  const hasPatroni = input.content.leaderKeys === 'omit';
-  const clients = { title: capitalize(RESTART_CLIENTS.title), commands: [], notes: hasPatroni ? [PRIMARY_FIRST_NOTE] : [] };
   const hasKubelets = hasApiServers(input) && (planned('restart-caches')?.commands.length ?? 0) > 0;
-  if (!hasKubelets) return [clients];
-  return [
+  const kubernetes: Step[] = [
     { title: 'Find volumes and nodes newer than this data: Kubernetes has lost them', commands: [] },
     {
       title: "Restart the clients with caches: each node's kubelet, then controllers",
       commands: [RESTART_KUBELET, sequence(restartControllers('kubectl'))],
     },
-    ...(hasPatroni ? [clients] : []),
   ];
+  return clientSteps(RESTART_CLIENTS, clientFactsOf(input)).flatMap(({ name, title, commands, notes }) =>
+    name === 'restart-caches' && hasKubelets ? kubernetes : [{ title: capitalize(title), commands, notes }],
+  );
 }
 
 interface AroundSwap {

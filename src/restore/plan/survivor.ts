@@ -220,7 +220,7 @@ export function withAcceptance(plan: RestorePlan, commands: StoreCommands | unde
     where: 'this host',
     commands: commands === undefined ? [] : [commands.backup],
   });
-  const acceptAt = plan.steps.findIndex(({ name }) => ['start-clients', 'restart-caches', 'clean-up'].includes(name));
+  const acceptAt = plan.steps.findIndex(({ name }) => ['start-clients', 'restart-logins', 'restart-caches', 'clean-up'].includes(name));
   const steps = plan.steps.toSpliced(acceptAt, 0, accept);
   return { ...plan, steps: commands === undefined ? steps : steps.toSpliced(-1, 0, backup) };
 }

@@ -200,7 +200,7 @@ export interface HostNeeds {
 export type PlanStepName = HostStepName | SurvivorStepName | RancherStepName | StatefulSetStepName;
 type HostStepName =
   | ('prepare-hosts' | 'fetch' | 'stop-clients' | 'stop-etcd' | 'restore' | 'configure' | 'start-etcd' | 'check')
-  | ('move-copies' | 'start-clients' | 'restart-caches' | 'roll-back' | 'clean-up');
+  | ('move-copies' | 'start-clients' | 'restart-logins' | 'restart-caches' | 'roll-back' | 'clean-up');
 type SurvivorStepName = 'safety-copy' | 'keep-program' | 'stop-others' | 'save' | 'accept' | 'join';
 type RancherStepName =
   | ('export' | 'reset' | 'start-first' | 'move-db' | 'start-api-servers' | 'start-others')
