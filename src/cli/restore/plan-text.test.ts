@@ -25,10 +25,10 @@ describe('the plan text', () => {
       stored on   disk (/var/backups/etcd)
       platform    systemd: etcd.service is in /lib/systemd/system
       etcd        3.6: the backup is of 3.6.16
-      token       restore-7ecf56801fee7befe775a37e (derived from the backup, the initial cluster and
+      token       restore-d77adcc436d563a66cd2a107 (derived from the backup, the initial cluster and
                   attempt 1)
-      cluster ID  64ed4a1951f00c5
-      members     m1 ab843dd527c03b27 http://10.0.0.1:2380
+      cluster ID  8809c6927a3c60f7
+      members     m1 b613fa052bf8189c http://10.0.0.1:2380
       revisions   bumped by 1000000000, from 12345 to 1000012345: clients that watch or cache keys miss
                   changes when the revision goes backward. All older revisions are marked as compacted, so
                   a client that watches from an old revision gets an error (ErrCompacted, or 410 Gone in
@@ -78,7 +78,7 @@ describe('the plan text', () => {
           --advertise-client-urls=http://10.0.0.1:2379
           --initial-advertise-peer-urls=http://10.0.0.1:2380
           --initial-cluster=m1=http://10.0.0.1:2380
-          --initial-cluster-token=restore-7ecf56801fee7befe775a37e
+          --initial-cluster-token=restore-d77adcc436d563a66cd2a107
           --initial-cluster-state=existing
 
          note: an existing host keeps its listen URLs. Only on a new or reinstalled host, or for a new
@@ -174,7 +174,7 @@ describe('the plan text', () => {
       'revision    7',
       'size        256 MiB, encrypted',
     ]);
-    expect(text({ source, givenToken: 'mine' })).toContain('(as specified)');
+    expect(text({ source, givenToken: 'mine' })).toContain('(as specified, with a digest of the data)');
     expect(render(planText({ ...planRestore(plannedInput({ givenToken: 'mine' })), tokenGenerated: true }), 100)).toContain(
       '(generated for this plan)',
     );

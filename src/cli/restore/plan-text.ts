@@ -48,7 +48,7 @@ export function narrow(text: Text): Text {
 }
 
 function summaryOf(plan: RestorePlan): [string, Text][] {
-  const { source, platform, etcd, token, tokenFrom, attempt, clusterId, members } = plan;
+  const { source, platform, etcd, token, clusterId, members } = plan;
   const rows: [string, Text][] = [
     [source.kind, `${source.name}${source.cluster === undefined ? '' : ` of ${clusterText(source.cluster)}`}`],
     ['taken', takenText(source)],
@@ -65,20 +65,21 @@ function summaryOf(plan: RestorePlan): [string, Text][] {
     ['platform', `${platform.name}: ${platform.reason}`],
     ['etcd', `${etcd.minor}: ${etcd.reason}`],
   ];
-  const origin =
-    plan.tokenGenerated === true
-      ? 'generated for this plan'
-      : tokenFrom === 'given'
-        ? 'as specified'
-        : `derived from the backup, the initial cluster and attempt ${attempt}`;
   if (members.length > 0)
     rows.push(
-      ['token', `${token} (${origin})`],
-      ['cluster ID', clusterId],
-      ['members', members.map(({ name, id, peerUrls }) => `${name} ${id} ${peerUrls.join(',')}`)],
+      ['token', `${token} (${tokenOriginOf(plan)})`],
+      ['cluster ID', clusterId ?? 'derived from the saved data; every restore must name the same'],
+      ['members', members.map(({ name, id, peerUrls }) => [name, id, peerUrls.join(',')].filter(Boolean).join(' '))],
     );
   rows.push(['revisions', bumpText(plan.revisions)]);
   return rows;
+}
+
+function tokenOriginOf({ tokenGenerated, tokenFrom, attempt, clusterId, members }: RestorePlan): string {
+  if (tokenGenerated === true) return 'generated for this plan';
+  if (tokenFrom === 'derived') return `derived from the backup, the initial cluster and attempt ${attempt}`;
+  const hasSuffix = members.length > 1 && clusterId !== undefined;
+  return hasSuffix ? 'as specified, with a digest of the data' : 'as specified';
 }
 
 function takenText({ time, gapMs, askedTime }: RestorePlan['source']): string | undefined {

@@ -105,7 +105,7 @@ describe('the result of a restore', () => {
       etcd is not started yet. Keep clients away until step 2 succeeds.
 
       1. Start etcd with these flags, plus its others, such as TLS and the quota:
-           etcd --name=m1 --data-dir=/srv/restored --listen-peer-urls=http://10.0.0.1:2380 --listen-client-urls=http://10.0.0.1:2379 --advertise-client-urls=http://10.0.0.1:2379 --initial-advertise-peer-urls=http://10.0.0.1:2380 --initial-cluster=m1=http://10.0.0.1:2380 --initial-cluster-token=restore-7ecf56801fee7befe775a37e --initial-cluster-state=existing
+           etcd --name=m1 --data-dir=/srv/restored --listen-peer-urls=http://10.0.0.1:2380 --listen-client-urls=http://10.0.0.1:2379 --advertise-client-urls=http://10.0.0.1:2379 --initial-advertise-peer-urls=http://10.0.0.1:2380 --initial-cluster=m1=http://10.0.0.1:2380 --initial-cluster-token=restore-d77adcc436d563a66cd2a107 --initial-cluster-state=existing
          note: change whatever starts etcd too, or it returns to /var/lib/etcd
       2. Check it:
            etcd-warden restore --check --endpoints http://10.0.0.1:2379 --record /srv/restored.restore.json

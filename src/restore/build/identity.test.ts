@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { deriveToken, extendGivenToken, formatInitialCluster, newCluster, parseInitialCluster } from './identity.ts';
 import type { Content } from './types.ts';
@@ -79,31 +80,29 @@ describe('the token', () => {
     expect(new Set(tokens).size).toBe(tokens.length);
   });
 
-  test('names a default bump, unless release 1.10.0 is certain to make it too', () => {
-    const explicit = { ...FULL_CONTENT, bump: { by: 1_000_000_000n } };
-    for (const kubernetes of [false, undefined]) expect(tokenFor({ kubernetes })).toBe(tokenFor({ content: explicit }));
-    expect(tokenFor({ kubernetes: true })).not.toBe(tokenFor({ content: explicit }));
-    const only = [Buffer.from('/app/')];
-    expect(tokenFor({ kubernetes: true, content: { ...FULL_CONTENT, only } })).toBe(tokenFor({ content: { ...explicit, only } }));
+  test('is the same for the default bump and for that number', () => {
+    expect(tokenFor()).toBe(tokenFor({ content: { ...FULL_CONTENT, bump: { by: 1_000_000_000n } } }));
   });
 
-  test('of the operator gets a suffix only where the members could otherwise differ', () => {
-    const given = (part: Partial<Parameters<typeof deriveToken>[0]>): string =>
-      extendGivenToken('mine', { identity: 'id', initialCluster: parseInitialCluster(THREE), attempt: 1, content: FULL_CONTENT, ...part });
-    expect(given({})).toBe('mine-bump-1000000000');
-    expect(given({ content: { ...FULL_CONTENT, bump: 'none', leaderKeys: 'omit' } })).toBe('mine-no-patroni-leader');
-    expect(given({ content: { ...FULL_CONTENT, bump: 'none', revision: 7n } })).toBe('mine-short-leases');
-    expect(given({ content: { ...FULL_CONTENT, bump: { by: 5n }, leaderKeys: 'keep' } })).toBe('mine');
-    expect(given({ kubernetes: true })).toBe('mine');
+  test('differs from that of 3.0.0, which builds other data from the same file', () => {
+    const parts = ['etcd-warden restore', 'id', THREE, '1', 'bump=1000000000'];
+    expect(tokenFor()).not.toBe(`restore-${hash('sha256', JSON.stringify(parts)).slice(0, 24)}`);
+  });
+
+  const given = (part: Partial<Parameters<typeof deriveToken>[0]> = {}): string =>
+    extendGivenToken('mine', { identity: 'id', initialCluster: parseInitialCluster(THREE), attempt: 1, content: FULL_CONTENT, ...part });
+
+  test('of the operator differs between hosts that build different data, with or without a bump', () => {
+    const bumps: Content['bump'][] = ['auto', 'none', { by: 2n }, { by: 3n }];
+    const changes: Partial<Content>[] = [{}, { revision: 7n }, { revision: 8n }, { leaderKeys: 'omit' }, { only: [Buffer.from('a')] }];
+    const contents = bumps.flatMap((bump) => changes.map((change) => ({ ...FULL_CONTENT, bump, ...change })));
+    const tokens = ['id', 'other'].flatMap((identity) => contents.map((content) => given({ identity, content })));
+    expect(new Set(tokens).size).toBe(tokens.length);
+    for (const token of tokens) expect(token).toMatch(/^mine-[\da-f]{16}$/);
+  });
+
+  test('of the operator stays as it is for a single member', () => {
     expect(given({ initialCluster: parseInitialCluster('m1=http://10.0.0.1:2380') })).toBe('mine');
-  });
-
-  test('of the operator differs between hosts that restore different backups, or with different bumps', () => {
-    const parts = { identity: 'id', initialCluster: parseInitialCluster(THREE), attempt: 1, content: FULL_CONTENT, kubernetes: true };
-    const given = (part: Partial<Parameters<typeof deriveToken>[0]>): string => extendGivenToken('mine', { ...parts, ...part }, true);
-    const bumped = (by: bigint): string => given({ content: { ...FULL_CONTENT, bump: { by } } });
-    expect(new Set(['mine', given({}), given({}), given({ identity: 'newer' }), bumped(2n), bumped(3n)]).size).toBe(5);
-    expect(given({ content: { ...FULL_CONTENT, bump: 'none' } })).toBe('mine');
   });
 
   test('does not depend on whether the database is defragmented', () => {

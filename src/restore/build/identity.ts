@@ -9,11 +9,13 @@ import { createHash } from 'node:crypto';
 import { usageError } from '../../errors.ts';
 import { byBytes, parsePeerUrl } from '../../etcd/cluster/peer-urls.ts';
 import type { NewMember } from '../../etcd/types.ts';
-import { hasPrefixes } from './database/records.ts';
 import { DEFAULT_REVISION_BUMP } from './database/revision-bump.ts';
 import type { Content, NewCluster } from './types.ts';
 
-const SUFFIX_LENGTH = 8;
+const SUFFIX_LENGTH = 16;
+
+/** Raise this in a release that builds other data or another raft log from the same source and flags. */
+const BUILD_FORMAT = 4;
 
 /** Sorted peer URLs by member name. */
 export type InitialCluster = ReadonlyMap<string, readonly string[]>;
@@ -26,8 +28,6 @@ export interface TokenParts {
   readonly attempt: number;
   /** Members with different content must not form one cluster. */
   readonly content: Content;
-  /** Whether the source is known to contain Kubernetes keys. */
-  readonly kubernetes?: boolean | undefined;
 }
 
 /**
@@ -77,22 +77,17 @@ export function formatInitialCluster(members: InitialCluster): string {
     .join(',');
 }
 
-export function deriveToken({ identity, initialCluster, attempt, content, kubernetes }: TokenParts): string {
-  const members = formatInitialCluster(initialCluster);
-  const parts = ['etcd-warden restore', identity, members, String(attempt), ...contentParts(content), ...defaultParts(content, kubernetes)];
+export function deriveToken({ identity, initialCluster, attempt, content }: TokenParts): string {
+  const parts = ['etcd-warden restore', BUILD_FORMAT, identity, formatInitialCluster(initialCluster), attempt, ...contentParts(content)];
   return `restore-${createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 24)}`;
 }
 
 /**
- * Adds a suffix to the operator's token, if another host could build different data from the same flags.
- * @param isFromStore the source is a backup. `--latest` can select another one on each host
+ * Adds a digest of the data to the operator's token, because the same flags can build different data on each host.
+ * A single member has no peer to differ from, and keeps the IDs that etcdutl computes.
  */
-export function extendGivenToken(token: string, parts: TokenParts, isFromStore = false): string {
-  const { initialCluster, content, kubernetes } = parts;
-  if (initialCluster.size === 1) return token;
-  // --no-bump keeps the IDs that etcdutl computes.
-  if (isFromStore && content.bump !== 'none') return `${token}-${deriveToken(parts).slice(-SUFFIX_LENGTH)}`;
-  return [token, ...defaultParts(content, kubernetes).map((part) => part.replace('=', '-'))].join('-');
+export function extendGivenToken(token: string, parts: TokenParts): string {
+  return parts.initialCluster.size === 1 ? token : `${token}-${deriveToken(parts).slice(-SUFFIX_LENGTH)}`;
 }
 
 export function newCluster(initialCluster: InitialCluster, token: string): NewCluster {
@@ -114,7 +109,7 @@ function idOf(data: string | Buffer): bigint {
 }
 
 /** `defragmented` and `dropsBumpedHistory` are omitted, because they change no data that a client can read. */
-function contentParts({ revision, only, without, bump }: Content): string[] {
+function contentParts({ revision, only, without, bump, leaderKeys }: Content): string[] {
   const prefixes = (name: string, list: readonly Buffer[]): string[] => {
     const hex = list.map((each) => each.toString('hex')).toSorted(byBytes);
     return hex.length === 0 ? [] : [`${name}=${hex.join()}`];
@@ -123,22 +118,14 @@ function contentParts({ revision, only, without, bump }: Content): string[] {
     ...(revision === undefined ? [] : [`revision=${revision}`]),
     ...prefixes('only', only),
     ...prefixes('without', without),
-    ...(bump === 'none' ? ['no-bump'] : []),
-    ...(typeof bump === 'object' ? [`bump=${bump.by}`] : []),
+    `bump=${bumpPart(bump)}`,
+    ...(leaderKeys === 'omit' ? ['no-leader-keys'] : []),
   ];
 }
 
-/**
- * Names the defaults that change the data, so that a member that was built without them cannot join. Such a member has
- * a bump only if Kubernetes keys remain, which an older revision or a prefix leaves open until the build.
- */
-function defaultParts(content: Content, kubernetes: boolean | undefined): string[] {
-  const keepsKubernetesKeys = kubernetes === true && content.revision === undefined && !hasPrefixes(content);
-  return [
-    ...(content.bump === 'auto' && !keepsKubernetesKeys ? [`bump=${DEFAULT_REVISION_BUMP}`] : []),
-    ...(content.leaderKeys === 'omit' ? ['no-patroni-leader'] : []),
-    ...(content.revision === undefined ? [] : ['short-leases']),
-  ];
+function bumpPart(bump: Content['bump']): string {
+  if (bump === 'auto') return String(DEFAULT_REVISION_BUMP);
+  return typeof bump === 'object' ? String(bump.by) : bump;
 }
 
 /** A plan prints the text in command lines that operators run, so the text must not be able to add a line. */

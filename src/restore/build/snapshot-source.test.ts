@@ -86,7 +86,12 @@ describe('a backup', () => {
   test('is read as the plain database without its trailer, and checked against the manifest', async () => {
     const { stores, backup, manifest } = await seeded('local');
     const source = sourceOfBackup(backup, stores, undefined, context);
-    expect(source).toMatchObject({ name: manifest.id, identity: manifest.id, databaseBytes: database().length, encrypted: false });
+    expect(source).toMatchObject({
+      name: manifest.id,
+      identity: manifest.plain.databaseSha256,
+      databaseBytes: database().length,
+      encrypted: false,
+    });
     const into = sink();
     expect(await source.readInto(into, signal)).toEqual({
       databaseBytes: database().length,

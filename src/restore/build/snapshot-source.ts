@@ -44,7 +44,7 @@ export function sourceOfBackup(
   return {
     name: id,
     backup,
-    identity: id,
+    identity: manifest.plain.databaseSha256,
     databaseBytes: manifest.plain.bytes - TRAILER_LENGTH,
     proof,
     encrypted: manifest.stored.encryption !== 'none',

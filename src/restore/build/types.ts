@@ -59,7 +59,7 @@ export interface RestoreSource {
   readonly backup: Backup | undefined;
   /** For a data directory: the ID of its cluster, in hex. */
   readonly clusterId?: string;
-  /** Part of the new cluster's token: the backup ID, or the SHA-256 of the file's database. */
+  /** Part of the new cluster's token, so it differs for different data. For a backup or a file, it is the SHA-256 of the database. */
   readonly identity: string;
   readonly databaseBytes: number;
   readonly proof: Proof | undefined;

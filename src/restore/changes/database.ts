@@ -341,7 +341,7 @@ export function sourceOfRecoveryPoint(
     name: backup.id,
     backup: backupAt(point),
     // Every host must derive the same token, regardless of how the command specified the point in time.
-    identity: `${backup.id}@${revision}`,
+    identity: `${backup.manifest.plain.databaseSha256}@${revision}`,
     databaseBytes: segments.reduce((sum, { bytes }) => sum + PLAIN_PER_STORED * bytes, backup.manifest.plain.bytes),
     proof: undefined,
     encrypted: isEncrypted(point),

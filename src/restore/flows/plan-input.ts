@@ -49,7 +49,8 @@ export function planInputOf(
     stagingDir,
     source: isSavedFirst ? { ...source, name: savedDataIn(stagingDir) } : source,
     cluster: request.cluster,
-    givenToken: options.token,
+    givenToken: prepared.givenToken,
+    areIdsUnknown: isSavedFirst && request.cluster.members.length > 1,
     attempt: request.attempt,
     // Every host must apply the same changes.
     content: { ...request.content, revision: prepared.chosen?.recoveryPoint?.revision ?? request.content.revision },

@@ -54,7 +54,7 @@ export interface PlannedRestore {
   readonly replaced: OldData['paths'];
 }
 
-/** All hosts must use the same token. A member's data is not yet in the file from which the token could be derived. */
+/** A member's data is not yet in the file that decides the cluster ID. With a random token, that cluster cannot have run before. */
 export function withPlanToken(options: RestoreOptions): RestoreOptions {
   if (!('member' in options.source)) return options;
   return {

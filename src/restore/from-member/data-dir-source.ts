@@ -264,9 +264,18 @@ function notesOf(options: DataDirOptions, { log, warnings }: DirectoryWithLog, m
   return notes;
 }
 
-/** Copies of the same directory restore to the same cluster, unless a copy is only partly usable. */
-export function identityOf({ clusterId, memberId }: RaftLog, last: LogPoint, { head }: SnapshotSummary): string {
-  const parts = [clusterId, memberId, last.term, last.index, head.revision].map(String);
+/**
+ * Copies of the same directory restore to the same cluster, unless a copy is only partly usable.
+ * @param salvage what a salvage has lost, and the backup that has filled its holes
+ */
+export function identityOf(
+  { clusterId, memberId }: RaftLog,
+  last: LogPoint,
+  { head }: SnapshotSummary,
+  { loss, backup }: Pick<Reconstruction, 'loss' | 'backup'> = {},
+): string {
+  const position = [clusterId, memberId, last.term, last.index, head.revision].map(String);
+  const parts = loss === undefined ? position : [...position, backup, loss.holes, loss.doubtfulKeys];
   return createHash('sha256').update(JSON.stringify(parts)).digest('hex');
 }
 

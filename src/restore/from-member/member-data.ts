@@ -310,7 +310,7 @@ class BaseSearch {
       name: path,
       backup: undefined,
       clusterId: hex(log.clusterId),
-      identity: identityOf(log, log.last, summary),
+      identity: identityOf(log, log.last, summary, base),
       databaseBytes,
       proof: undefined,
       encrypted: false,

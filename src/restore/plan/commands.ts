@@ -228,7 +228,8 @@ export function contentArgs({ revision, only, without, defragmented, bump, leade
   ];
 }
 
-function whyNotEtcdutl({ content }: PlanInput): string | undefined {
+function whyNotEtcdutl({ content, areIdsUnknown }: PlanInput): string | undefined {
+  if (areIdsUnknown === true) return 'etcd-warden derives the token from the saved data';
   if (content.revision !== undefined) return 'etcdutl can restore only the latest revision of a snapshot';
   if (content.only.length > 0 || content.without.length > 0) return 'etcdutl always restores all keys';
   if (content.leaderKeys === 'omit') return 'etcdutl cannot omit leader keys';

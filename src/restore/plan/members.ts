@@ -26,7 +26,7 @@ function memberPlan(input: PlanInput, member: NewMember, target: PlanTarget): Me
   const locations = { members: [member.name], dataDir, walDir, here: here === true, replace: target.occupied !== false };
   return {
     name: member.name,
-    id: member.id.toString(16),
+    id: input.areIdsUnknown === true ? undefined : member.id.toString(16),
     peerUrls: member.peerUrls,
     clientUrls,
     host: hostOf(member.peerUrls[0] ?? ''),

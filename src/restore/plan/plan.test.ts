@@ -784,11 +784,17 @@ describe('the list of what a snapshot does not contain', () => {
 test('a plan reports the token, cluster ID and member IDs as etcd prints them', () => {
   const plan = planOf(plannedInput());
   expect(plan.clusterId).toMatch(/^[1-9a-f][0-9a-f]*$/u);
-  expect(plan.members.map(({ name, id }) => [name, /^[1-9a-f][0-9a-f]*$/u.test(id)])).toEqual([
+  expect(plan.members.map(({ name, id = '' }) => [name, /^[1-9a-f][0-9a-f]*$/u.test(id)])).toEqual([
     ['m1', true],
     ['m2', true],
     ['m3', true],
   ]);
   expect(plan.initialCluster).toBe('m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380');
   expect(planOf(plannedInput({ attempt: 2 })).clusterId).not.toBe(plan.clusterId);
+});
+
+test('a plan states no IDs that depend on a file which it has yet to save, and offers no etcdutl', () => {
+  const plan = planOf(plannedInput({ givenToken: 'mine', areIdsUnknown: true, content: { ...FULL_CONTENT, bump: 'none' } }));
+  expect(plan).toMatchObject({ token: 'mine', clusterId: undefined });
+  for (const member of plan.members) expect(member).toMatchObject({ id: undefined, etcdutl: { possible: false } });
 });

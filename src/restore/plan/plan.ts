@@ -21,9 +21,9 @@ export function planRestore(input: PlanInput): RestorePlan {
   return {
     source: { ...facts, gapMs: gapMs(input), stores: stores.map(({ name, address, local }) => ({ name, address, local })) },
     attempt: input.attempt,
-    token: cluster.token,
+    token: input.areIdsUnknown === true ? (input.givenToken ?? cluster.token) : cluster.token,
     tokenFrom: input.givenToken === undefined ? 'derived' : 'given',
-    clusterId: cluster.clusterId.toString(16),
+    clusterId: input.areIdsUnknown === true ? undefined : cluster.clusterId.toString(16),
     initialCluster: initialClusterOf(cluster),
     etcd: { minor: input.minor, reason: input.minorReason },
     builder: input.builder,

@@ -113,6 +113,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly tlsFlags?: Readonly<Record<string, readonly string[] | undefined>>;
   /** The value of `--initial-cluster-token`. The token of the cluster may have a suffix. */
   readonly givenToken: string | undefined;
+  /** The IDs of {@link cluster} are placeholders: those of several members depend on a file that the plan has yet to save. */
+  readonly areIdsUnknown?: boolean;
   readonly minorReason: string;
   /** The builder for this host. Other hosts may use a different builder, with the same result. */
   readonly builder: BuilderChoice;
@@ -225,8 +227,8 @@ export type EtcdutlProcedure =
 
 export interface MemberPlan {
   readonly name: string;
-  /** The member ID in hexadecimal. */
-  readonly id: string;
+  /** The member ID in hexadecimal. Undefined if the plan has no cluster ID. */
+  readonly id: string | undefined;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
   /** The host of the first peer URL, used for ssh. */
@@ -253,8 +255,8 @@ export interface RestorePlan {
   readonly tokenFrom: 'derived' | 'given';
   /** The plan chose the token that its commands give. */
   readonly tokenGenerated?: true;
-  /** The cluster ID in hexadecimal. */
-  readonly clusterId: string;
+  /** The cluster ID in hexadecimal. Undefined if it depends on a file that the plan has yet to save. */
+  readonly clusterId: string | undefined;
   readonly initialCluster: string;
   readonly etcd: { readonly minor: EtcdMinor; readonly reason: string };
   readonly builder: BuilderChoice;

@@ -73,18 +73,18 @@ export async function draftRestore(choices: RestoreChoices, inputs: RestoreInput
 /** Derives the IDs from the data and the members, so that every host computes the same ones. */
 export function identityOf(choices: RestoreChoices): Pick<BuildRequest, 'cluster' | 'content'> {
   const { options, opened, members, leases } = choices;
-  const { identity, kubernetes } = opened.source;
+  const { identity } = opened.source;
   const { initialCluster } = members;
   const bump = bumpFor(options.content, opened);
   const content: Content = { ...options.content, bump, revision: opened.revision, leaderKeys: leases.leaderKeys };
-  const token = tokenFor(choices, { identity, initialCluster, attempt: options.attempt, content, kubernetes });
+  const token = tokenFor(options, { identity, initialCluster, attempt: options.attempt, content });
   return { cluster: newCluster(initialCluster, token), content };
 }
 
-function tokenFor({ options: { token, purpose }, opened }: RestoreChoices, parts: TokenParts): string {
+function tokenFor({ token, purpose }: RestoreOptions, parts: TokenParts): string {
   if (token === undefined) return deriveToken(parts);
   // A recovery builds the database only once, so its members cannot differ.
-  return purpose.kind === 'recovery' ? token : extendGivenToken(token, parts, opened.source.backup !== undefined);
+  return purpose.kind === 'recovery' ? token : extendGivenToken(token, parts);
 }
 
 function oldClusterOf({ options, opened }: RestoreChoices, { catalog, access, instances }: RestoreInputs): OldCluster {

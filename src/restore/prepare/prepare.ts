@@ -50,6 +50,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
       return {
         ...checked,
         request: draft.request,
+        givenToken: draft.options.token,
         platform: draft.locations.platform,
         clusterIds: draft.clusterIds,
         replacement: members.replacement,
@@ -126,7 +127,7 @@ async function draftNewRestore(choices: RestoreChoices, inputs: RestoreInputs, c
   if (next === undefined) return adding(first, { notes: sameRestoreNotes(first, context.now()) });
 
   const flags = changedFlagsOf(options, next.options);
-  if (mayChoose && next.options.token === options.token)
+  if (mayChoose)
     return adding(await draftAndCheck(next.options), { notes: [`the restore uses \`${command(...flags)}\`, because ${next.reason}`] });
   const hint = `add \`${command(...flags)}\` to the \`restore\` of every host, also of those that are done`;
   const here = inputs.rerun === undefined ? '' : `. On this host, run \`${inputs.rerun(...flags)}\``;

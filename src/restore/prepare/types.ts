@@ -73,6 +73,8 @@ export type BackupInputs = Pick<RestoreInputs, 'stores' | 'catalog' | 'identitie
 
 export interface PreparedRestore {
   readonly request: BuildRequest;
+  /** The operator's token, or the next one if its cluster has run. The token of the cluster may have a suffix. */
+  readonly givenToken: string | undefined;
   readonly chosen: ChosenRecoveryPoint | undefined;
   /** The member whose data directory is the source. */
   readonly survivor: Survivor | undefined;

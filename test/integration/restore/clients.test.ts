@@ -18,6 +18,7 @@ interface Result {
   readonly raisedFrom?: string;
   readonly token: string;
   readonly clusterId: string;
+  readonly notes: readonly string[];
   readonly members: readonly { readonly restore: string }[];
   readonly error: { readonly hint: string };
 }
@@ -129,6 +130,39 @@ test('three members need no flag, until they have run; with compaction off, they
   const undecided = await restore([id, '--config', config], [m3], m3);
   expect([undecided.code, undecided.json<Result>().error.hint]).toEqual([14, expect.stringMatching(/--bump-revision 3\d{9}.*--no-bump/)]);
   expect(builtBy(await restore([id, '--config', config], [m3], m3, '--no-bump')).raisedFrom ?? null).toBeNull();
+});
+
+test('with a given token, the cluster ID follows the data, and a member whose cluster has grown takes the next token', async () => {
+  const { directory, store } = newDirectory();
+  await using old = await startCluster({ minor: '3.6' });
+  const backup = [await backUp(old.endpoints[0]!, store), '--from', store];
+  const [exported, later] = [join(directory, 'exported.db'), join(directory, 'later.db')];
+  expect((await runInProcess(['export', backup[0]!, exported, '--from', store])).code).toBe(0);
+  await old.etcdctl(['put', '/later', 'x']);
+  await old.etcdctl(['snapshot', 'save', later]);
+  await old.stop();
+
+  const token = ['--initial-cluster-token', 'runbook-1'];
+  const sites = await newSites(2, directory);
+  const [m1, m2] = sites as [Site, Site];
+  for (const flags of [[], token, [...token, '--no-bump']]) {
+    const ofBackup = builtBy(await restore(backup, sites, m1, ...flags));
+    expect(builtBy(await restore([exported], sites, m2, ...flags)).clusterId).toBe(ofBackup.clusterId);
+    expect(builtBy(await restore([later], sites, m2, ...flags)).clusterId).not.toBe(ofBackup.clusterId);
+  }
+
+  const [alone, added] = (await newSites(2, join(directory, 'grown'))) as [Site, Site];
+  const first = builtBy(await restore([later], [alone], alone, ...token));
+  expect(first.token).toBe('runbook-1');
+  {
+    await using grown = await startRestored({ minor: '3.6', sites: [alone], token: first.token });
+    await grown.grow(added);
+  }
+  const plan = builtBy(await restore([later], [alone], alone, ...token, '--plan'));
+  expect(plan.members[0]!.restore).toContain('--initial-cluster-token runbook-2 ');
+  const second = builtBy(await restore([later], [alone], alone, ...token));
+  expect(second).toMatchObject({ token: 'runbook-2', clusterId: plan.clusterId });
+  expect(second.notes).toContainEqual(expect.stringMatching(/the restore uses `.*--initial-cluster-token runbook-2`/));
 });
 
 test('a database that history has filled accepts writes after a bump', async () => {
