@@ -3,7 +3,7 @@ import { seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../catalog/load.ts';
 import { drillsOn, failedDrill, overdueMs } from './drill-summary.ts';
-import { protectionOf } from '../cli/status/protection.ts';
+import { protectionJson } from '../cli/status/protection.ts';
 
 const at = (hour: number): string => `2026-11-22T${String(hour).padStart(2, '0')}:00:00.000Z`;
 
@@ -33,7 +33,7 @@ test('the summary has the last drill of each store, the last successful drill an
   expect(b).toMatchObject({ last: { outcome: 'ok', level: 'offline' }, failed: { id: older.id } });
   expect(failedDrill(b)).toBeUndefined();
   expect(drillsOn(catalog, 'c')).toEqual({ store: 'c', firstMs: undefined, last: undefined, sound: undefined, failed: undefined });
-  expect(protectionOf(catalog).drills).toMatchObject([
+  expect(protectionJson(catalog).drills).toMatchObject([
     { store: 'a', last: { time: at(12) }, success: { time: at(10), recoveryMs: 1500 }, failure: { time: at(11), reason: 'HashKV' } },
     { store: 'b', success: { level: 'offline' }, failure: undefined },
   ]);

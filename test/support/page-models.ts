@@ -29,6 +29,7 @@ export function clusterOf(name: string, part: Partial<PageCluster> = {}, ageMs =
     name,
     configured: true,
     verdict: 'ok',
+    protection: 'protected',
     sinceMs: NOW - 63 * DAY,
     findings: [],
     doctorRunMs: NOW - 4 * MINUTE,
@@ -86,6 +87,7 @@ export function troubled(): PageModel {
     {
       ...payments,
       verdict: 'bad',
+      protection: 'exposed',
       sinceMs: NOW - 11 * HOUR,
       findings: [
         {

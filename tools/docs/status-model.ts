@@ -52,6 +52,7 @@ function clusterOf(name: string, dbSize: number, missing: number): PageCluster {
     name,
     configured: true,
     verdict: missing === 0 ? 'ok' : 'bad',
+    protection: missing === 0 ? 'protected' : 'exposed',
     sinceMs: missing === 0 ? KEPT.at(-1) : complete[0]! + MAX_AGE_MS,
     findings: missing === 0 ? [] : findings,
     doctorRunMs: NOW - 2 * MINUTE,

@@ -1,14 +1,18 @@
 /** Writes docs/reference/findings.md. */
 import { FINDING_TOPICS, FINDINGS } from '../../src/telemetry/findings/findings.ts';
-import type { FindingText } from '../../src/telemetry/findings/types.ts';
+import type { FindingRow } from '../../src/telemetry/findings/types.ts';
 
 const UNREADY_LINKS = Object.entries(FINDINGS).flatMap(([code, { unready }]) => (unready === true ? `[${code}](#${code})` : []));
+
+const PROTECTION_MARKS = { yes: 'not protected', partly: 'partly protected', no: undefined } as const;
 
 const HEADER = `# Findings
 
 This page lists the findings that \`etcd-warden doctor\`, \`status\`, the status page, [\`/readyz\`](api.md), [notifications](../guides/monitoring.md) and [alerts](alerts.md) can report. They all use the same codes.
 
 *bad*: something is failing, or will fail soon. *warn*: investigate today. While a finding marked *not ready* is active, \`/readyz\` returns 503: ${UNREADY_LINKS.toSorted().join(', ')}.
+
+\`status\` and the status page call a cluster protected only while no finding is marked *not protected* or *partly protected*. With *not protected*, or a [shortfall](backups.md#shortfalls) of the newest backup, \`status\` exits with 1. While one store has a recent backup, another that is missing or behind leaves the cluster partly protected, until it has rejected backups for \`backup.maxAge\`.
 `;
 
 export function findingsMarkdown(): string {
@@ -19,8 +23,8 @@ export function findingsMarkdown(): string {
   return `${HEADER}\n${topics.join('\n')}`;
 }
 
-function section(code: string, { verdict, unready, title, why, act }: FindingText): string {
-  const mark = unready === true ? `${verdict}, not ready` : verdict;
+function section(code: string, { verdict, unready, endangersRestore = 'no', title, why, act }: FindingRow): string {
+  const mark = [verdict, unready === true && 'not ready', PROTECTION_MARKS[endangersRestore]].filter(Boolean).join(', ');
   return `### ${code}\n\n*${mark}.* ${sentence(title)} ${withDocLinks(why)}\n\n* **Action:** ${withDocLinks(act)}\n`;
 }
 

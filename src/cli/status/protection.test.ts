@@ -4,7 +4,7 @@ import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../../catalog/load.ts';
 import { render } from '../output/text.ts';
-import { protectionOf, protectionText } from './protection.ts';
+import { protectionJson, protectionText } from './protection.ts';
 
 test.each([
   [['10'], 'the only backup is damaged'],
@@ -16,16 +16,16 @@ test.each([
     store.objects.set(keyOfData(manifest), { body: Buffer.alloc(1), modified: new Date(0) });
   }
   const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
-  const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined };
-  expect(render(protectionText(protectionOf(catalog), catalog, options), Infinity)).toContain(expected);
+  const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined, state: 'protected' } as const;
+  expect(render(protectionText(protectionJson(catalog), catalog, options), Infinity)).toContain(expected);
 });
 
 test('a newest backup that a restore would not take is labelled', async () => {
   const store = memoryStore('local');
   const textOf = async (): Promise<string> => {
     const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
-    const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined };
-    return render(protectionText(protectionOf(catalog), catalog, options), Infinity);
+    const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined, state: 'protected' } as const;
+    return render(protectionText(protectionJson(catalog), catalog, options), Infinity);
   };
   seedBackup([store]);
   expect(await textOf()).not.toContain('restore --latest');
@@ -38,8 +38,8 @@ test('a cluster is protected since its first own backup, not since the oldest im
   seedBackup([store], { time: '2025-01-01T00:00:00.000Z', lineage: '0'.repeat(16) });
   seedBackup([store], { time: '2026-11-22T10:00:00.000Z' });
   const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
-  const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined };
-  expect(render(protectionText(protectionOf(catalog), catalog, options), Infinity)).toContain(
+  const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined, state: 'protected' } as const;
+  expect(render(protectionText(protectionJson(catalog), catalog, options), Infinity)).toContain(
     'protected since 2026-11-22T10:00:00.000Z: 2 backups, 0 incomplete, 0 suspect, 1 imported',
   );
 });

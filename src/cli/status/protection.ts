@@ -5,6 +5,7 @@ import type { Mismatch } from '../../catalog/generations/mismatch.ts';
 import { backupsOfCluster, generationFor } from '../../catalog/generations/owner.ts';
 import { otherRestoreChoiceOf } from '../../catalog/restore-latest.ts';
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
+import type { ProtectionState } from '../../doctor/assessment/protection.ts';
 import { memberText } from '../../util/names.ts';
 import { count } from '../../util/words.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
@@ -16,14 +17,14 @@ import { catalogNotes } from '../output/backups.ts';
 import { colored, labelled, type Text } from '../output/text.ts';
 import { hex } from '../../etcd/ids.ts';
 
-type Protection = ReturnType<typeof protectionOf>;
+type Protection = ReturnType<typeof protectionJson>;
 type ReportedDrill = Omit<DrillRecord, 'atMs'> & { readonly time: string };
 
 /**
  * Returns the JSON fields that docs/reference/json.md describes. Only the running cluster's own backups count as `latest`.
  * @param view the current members of the cluster, or undefined if they are unknown
  */
-export function protectionOf(catalog: Catalog, view?: ClusterView) {
+export function protectionJson(catalog: Catalog, view?: ClusterView) {
   const { backups } = catalog;
   const good = backupsFor('restorable', backups);
   const clusterId = view && hex(view.clusterId);
@@ -69,7 +70,7 @@ function reported(drill: DrillRecord | undefined): ReportedDrill | undefined {
 
 /**
  * @param foreign the reason why the backups do not belong to this cluster
- * @param isLimited whether a restore would fail or lack data, which a finding explains
+ * @param state unless it is `protected`, a finding explains why
  */
 export function protectionText(
   protection: Protection,
@@ -79,14 +80,14 @@ export function protectionText(
     nowMs,
     foreign,
     firstSinceMs,
-    isLimited = false,
+    state,
     mismatch,
   }: {
     readonly maxAgeMs: number;
     readonly nowMs: number;
     readonly foreign: string | undefined;
     readonly firstSinceMs: number | undefined;
-    readonly isLimited?: boolean;
+    readonly state: ProtectionState;
     readonly mismatch?: Mismatch | undefined;
   },
 ): Text {
@@ -109,7 +110,7 @@ export function protectionText(
               : `newest proved backup: ${proved.id}, ${ago(proved)}, matches ${proved.members.map(memberText).join(', ')}`,
             drills.map((drill) => drillText(drill, ago)),
             disagreement && colored('red', `MEMBERS HAVE DIFFERENT DATA: ${disagreement.reason}`),
-            foreign === undefined && !isLimited ? colored('green', `protected ${total}`, 'protected') : `backups ${total}`,
+            state === 'protected' ? colored('green', `protected ${total}`, 'protected') : `backups ${total}`,
           ],
     labelled('note', catalogNotes(catalog, mismatch)),
   ];

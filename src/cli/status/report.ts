@@ -1,6 +1,6 @@
 /** Assembles the text and the JSON of `status` from its parts. */
 import { promisedWindow } from '../../changes/store-bases.ts';
-import { hasCaveat, type Assessment, type Fault } from '../../doctor/assessment/assess.ts';
+import type { Assessment, Fault } from '../../doctor/assessment/assess.ts';
 import { idleDirectoriesOf } from '../../doctor/assessment/backups.ts';
 import { replicationFaultsOf } from '../../doctor/members/evaluate.ts';
 import type { Finding } from '../../doctor/types.ts';
@@ -22,7 +22,7 @@ import { colored, hintLine, labelled, type Text } from '../output/text.ts';
 import { clusterText } from './cluster.ts';
 import { findingsJson, findingsText } from './findings-text.ts';
 import { type DaemonSetup, describeWork, type ListedStores, type StatusFacts, workText } from './gather.ts';
-import { protectionOf, protectionText } from './protection.ts';
+import { protectionJson, protectionText } from './protection.ts';
 import { type DaemonView, scheduleText, type ScheduleView } from './schedule.ts';
 
 export interface StatusReport extends StatusFacts {
@@ -75,7 +75,7 @@ function storesJson(report: StatusReport): object | undefined {
   if (stores.kind !== 'listed') return undefined;
   const { catalog, inventory, facts, firstSinceMs } = stores;
   return {
-    ...protectionOf(catalog, viewOf(report)),
+    ...protectionJson(catalog, viewOf(report)),
     ...(inventory.window && { window: inventory.window }),
     ...(firstSinceMs === undefined ? {} : { firstSince: new Date(firstSinceMs).toISOString() }),
     maxAgeMs: facts.maxAgeMs,
@@ -118,10 +118,10 @@ function backupsText(stores: ListedStores, report: StatusReport): Text {
   const { catalog, changes, facts, firstSinceMs, notes, hidden } = stores;
   const { assessment, nowMs } = report;
   const { maxAgeMs, foreign } = facts;
-  const isLimited = !assessment.isProtected || hasCaveat(assessment);
+  const { state } = assessment.protection;
   const mismatch = facts.inventory?.mismatch;
   return [
-    protectionText(protectionOf(catalog, viewOf(report)), catalog, { maxAgeMs, nowMs, foreign, firstSinceMs, isLimited, mismatch }),
+    protectionText(protectionJson(catalog, viewOf(report)), catalog, { maxAgeMs, nowMs, foreign, firstSinceMs, state, mismatch }),
     assessment.findings.filter(needsDetails).map(alarmLine),
     labelled('note', [...notes, ...standbyNotes(stores)]),
     labelled('warning', measurementsOf(hidden)),

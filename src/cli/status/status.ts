@@ -1,7 +1,7 @@
 /** Implements `status`, for one cluster and for the overview of all clusters. */
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { JobContext } from '../../context.ts';
-import { assessCluster, backupFaults, clusterFaults, type Assessment, type Fault } from '../../doctor/assessment/assess.ts';
+import { assessCluster, clusterFaults, faultOf, type Assessment, type Fault } from '../../doctor/assessment/assess.ts';
 import { idleDirectoriesOf } from '../../doctor/assessment/backups.ts';
 import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
 import { verdictOf, worst } from '../../doctor/report.ts';
@@ -16,7 +16,7 @@ import { unhealthyMembers } from './cluster.ts';
 import { headlinesOf } from './findings-text.ts';
 import type { StatusInvocation } from './flags.ts';
 import { clusterFactsOf, gatherStatus, type StatusFacts } from './gather.ts';
-import { protectionOf } from './protection.ts';
+import { protectionJson } from './protection.ts';
 import { statusJson, type StatusReport, statusText } from './report.ts';
 import { readDaemonView } from './schedule.ts';
 
@@ -30,7 +30,7 @@ export async function status(invocation: StatusInvocation): Promise<CommandResul
   const report: StatusReport = {
     ...facts,
     assessment,
-    faults: [...etcdFaults(assessment, facts), ...storeFaults(assessment, facts)],
+    faults: [...etcdFaults(assessment, facts), ...storeFaults(facts), ...assessment.protection.causes.map(faultOf)],
     advice: await findAdvice(assessment, facts, context),
     largestWriter: await findLargestWriter(assessment, facts, context),
     daemon: await describeDaemon(loaded, facts, context),
@@ -49,10 +49,11 @@ function etcdFaults(assessment: Assessment, { etcd }: StatusFacts): Fault[] {
   return clusterFaults(assessment, etcd.view, unhealthyMembers(etcd.report));
 }
 
-function storeFaults(assessment: Assessment, { stores, nowMs }: StatusFacts): Fault[] {
+/** Reports why the backups could not be assessed. */
+function storeFaults({ stores }: StatusFacts): Fault[] {
   if (stores.kind === 'unreadable') return [{ codes: ['store-missing', 'backups-unknown'], otherwise: unreadableText(stores.error) }];
   if (stores.kind === 'listed' && stores.firstSinceMs !== undefined) return [{ codes: [], otherwise: 'the first backup has not finished' }];
-  return backupFaults(assessment, nowMs);
+  return [];
 }
 
 /** A healthy cluster does not need the advice modules, and loading them takes a fifth of the run time. */
@@ -115,7 +116,7 @@ function concernsOf({ daemon, work, stores, maintenance }: StatusReport): string
   const listed = stores.kind === 'listed' ? stores : undefined;
   const idle = listed === undefined ? [] : idleDirectoriesOf(listed.facts);
   const behind = listed?.inventory.stores.filter(({ store, missing }) => missing > 0 && !idle.includes(store)) ?? [];
-  const drills = listed === undefined ? [] : protectionOf(listed.catalog).drills;
+  const drills = listed === undefined ? [] : protectionJson(listed.catalog).drills;
   return [
     daemon?.absence,
     daemon?.schedule.difference !== undefined && 'the daemon does not follow this configuration',
@@ -138,7 +139,7 @@ function unknownsOf({ work, stores, maintenance, disks }: StatusReport): string[
 
 function healthText({ etcd, stores, nowMs }: StatusReport): string {
   const view = etcd.kind === 'probed' ? etcd.view : undefined;
-  const latest = stores.kind === 'listed' ? protectionOf(stores.catalog, view).latest : undefined;
+  const latest = stores.kind === 'listed' ? protectionJson(stores.catalog, view).latest : undefined;
   const facts = [
     view && count(view.members.length, 'member'),
     latest && `newest verified backup ${formatAgo(nowMs - Date.parse(latest.time))}`,

@@ -28,6 +28,7 @@ interface Row {
   readonly inventory: BackupInventory;
   readonly findings: readonly Finding[];
   readonly ageMs: number | undefined;
+  readonly isFailing: boolean;
 }
 
 export async function watchedStatus({ loaded: given, context: givenContext }: Invocation): Promise<CommandResult> {
@@ -57,9 +58,8 @@ export async function watchedStatus({ loaded: given, context: givenContext }: In
     .flat()
     .sort((a, b) => rank(a) - rank(b) || (b.ageMs ?? Infinity) - (a.ageMs ?? Infinity) || a.name.localeCompare(b.name));
   const dismissed = found.flatMap(({ name, dismissed: isDismissed }) => (isDismissed === true ? [name] : []));
-  const isUnready = rows.some(({ findings }) => findings.some(({ code }) => FINDINGS[code].unready === true || code === 'backups-hidden'));
   return {
-    exitCode: gaps.length > 0 || isUnready ? 1 : 0,
+    exitCode: gaps.length > 0 || rows.some(({ isFailing }) => isFailing) ? 1 : 0,
     json: {
       watched: rows.map(({ name, inventory: { newestComplete, maxAgeMs, backups, stores }, findings }) =>
         nullable({
@@ -116,7 +116,8 @@ async function loadRows({ name, inventory }: ScannedCluster, nowMs: number, conf
   const assessment = assessCluster({ backups: { ...listedFactsOf(inventory), cluster: name, drills: drillFacts, takenBy } }, nowMs);
   // The table shows one finding, and deleted backups are the cause of missing ones.
   const findings = assessment.findings.toSorted((a, b) => Number(b.code === 'backups-hidden') - Number(a.code === 'backups-hidden'));
-  return [{ name, inventory, findings, ageMs: newestComplete && nowMs - newestComplete.timeMs }];
+  const isFailing = assessment.unready.length > 0 || assessment.protection.state === 'exposed';
+  return [{ name, inventory, findings, ageMs: newestComplete && nowMs - newestComplete.timeMs, isFailing }];
 }
 
 /** Only the daemon on this host records since when drills were possible, and the drills whose record has been deleted. */

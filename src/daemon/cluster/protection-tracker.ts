@@ -5,9 +5,10 @@
 import { join } from 'node:path';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import type { StateFile } from '../../disk/state-file.ts';
-import { assessCluster } from '../../doctor/assessment/assess.ts';
+import { assessCluster, type Assessment, isLeftToDoctor } from '../../doctor/assessment/assess.ts';
 import type { BackupTaker, HostBackupFacts, RecordingFacts } from '../../doctor/assessment/facts.ts';
 import type { BackupFacts } from '../../doctor/backups/facts.ts';
+import type { DoctorRun } from '../../doctor/types.ts';
 import { asError } from '../../errors.ts';
 import type { ClusterContext } from './context.ts';
 import type { LeadershipState } from './leader-election.ts';
@@ -44,7 +45,7 @@ export class ProtectionTracker {
   tick(facts: Facts, nowMs: number): void {
     if (facts.inventory === undefined) return;
     try {
-      const inOrder = assessCluster({ backups: backupFactsOf(facts) }, nowMs).isProtected;
+      const inOrder = assessStoredBackups(facts, nowMs).protection.state !== 'exposed';
       if (this.#state?.inOrder === inOrder) return;
       this.#state = {
         inOrder,
@@ -92,8 +93,15 @@ interface BackupStatus extends BackupFacts {
   readonly cluster: string;
   readonly leadership: LeadershipState | undefined;
   readonly recording?: RecordingFacts | undefined;
+  readonly doctorRun?: DoctorRun | undefined;
   readonly isDiscovered?: true;
   readonly file?: string | undefined;
+}
+
+/** Leaves out the members. Only a doctor run finds some problems of the backups, such as deleted ones. */
+export function assessStoredBackups(status: BackupStatus, nowMs: number): Assessment {
+  const doctorFindings = status.doctorRun?.checks.flatMap(({ findings }) => findings) ?? [];
+  return assessCluster({ backups: backupFactsOf(status), checked: doctorFindings.filter(({ code }) => isLeftToDoctor(code)) }, nowMs);
 }
 
 export function backupFactsOf(status: BackupStatus): HostBackupFacts {

@@ -53,6 +53,7 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
   const stores = storesOf(inventory, leadership?.role === 'standby');
   // No finding says so before the copies are overdue, but the details show it.
   const hasFaultyCopies = stores.some(lacksCopies) || (inventory?.backups.damaged ?? 0) > 0;
+  const protection = listing || backupsOff ? 'unknown' : assessment.protection.state;
   const isRead = isKnown && stores.every(({ error }) => error === undefined);
   return {
     name: cluster,
@@ -60,7 +61,8 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
     ...(leadership?.role === 'watcher' ? { watched: true as const } : {}),
     ...(listing ? { listing } : {}),
     ...(backupsOff ? { backupsOff } : {}),
-    verdict: worst([...verdicts, ...doctorVerdicts, hasFaultyCopies ? 'warn' : 'ok', isRead ? 'ok' : 'unknown']),
+    protection,
+    verdict: protection === 'exposed' ? 'bad' : worst([...verdicts, ...doctorVerdicts, hasFaultyCopies ? 'warn' : 'ok', isRead ? 'ok' : 'unknown']),
     sinceMs: status.protectionSinceMs,
     findings,
     doctorRunMs: doctorRun?.atMs,

@@ -106,7 +106,7 @@ export function statusText(clusters: readonly ClusterStatus[], { reasons: [first
     return `${clusterText(cluster)}: ${backupText(status, nowMs)}${activity(status)}`;
   });
   if (found.length > 0) parts.push(`watching ${found.length} ${parts.length > 0 ? 'more' : plural(found.length, 'cluster')}`);
-  const ready = clusters.some(({ backupsOff }) => backupsOff === true) ? 'ready' : 'protected';
+  const ready = clusters.every((status) => assessStatus(status, nowMs).protection.state === 'protected') ? 'protected' : 'ready';
   const state = first === undefined ? ready : `NOT READY (${first.code})`;
   return [first?.code === 'no-backup' && clusters.some(isListing) ? 'starting' : state, ...parts].join('; ');
 }

@@ -4,7 +4,7 @@ import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { type BackupInventory, inventoryOf } from '../../backup/inventory/inventory.ts';
 import { readCatalog } from '../../catalog/load.ts';
-import { assessCluster, backupFaults } from './assess.ts';
+import { assessCluster } from './assess.ts';
 import { listedFactsOf } from './backups.ts';
 import type { BackupTaker } from './facts.ts';
 import { WardenError } from '../../errors.ts';
@@ -38,13 +38,12 @@ function assess(inventory: BackupInventory, takenBy: BackupTaker) {
     codes: assessment.findings.map(({ code }) => code),
     texts: assessment.findings.map(({ measured }) => measured),
     isReady: assessment.unready.length === 0,
-    isProtected: assessment.isProtected,
-    failsStatus: backupFaults(assessment, NOW).length > 0,
+    protection: assessment.protection.state,
   };
 }
 
-const HEALTHY = { isReady: true, isProtected: true, failsStatus: false };
-const EXPOSED = { isReady: false, isProtected: false, failsStatus: true };
+const HEALTHY = { isReady: true, protection: 'protected' };
+const EXPOSED = { isReady: false, protection: 'exposed' };
 
 describe.each(EVERYONE)('with backups taken by $kind', (takenBy) => {
   test('recent backups in all stores protect the cluster', async () => {
@@ -142,8 +141,22 @@ test('a shortfall fails `status` until the next backup, and leaves the daemon re
     const warnings = [{ code: 'file-not-stored', message: '/key is not stored' }];
     return assess(await listWithoutBucket((hour) => (hour === at ? { warnings } : {})), STANDBY);
   };
-  expect(await shortAt('12')).toMatchObject({ isReady: true, failsStatus: true, codes: ['store-unreachable', 'backup-failed'] });
+  expect(await shortAt('12')).toMatchObject({ isReady: true, protection: 'exposed', codes: ['store-unreachable', 'backup-failed'] });
   expect(await shortAt('11')).toMatchObject({ ...HEALTHY, codes: ['store-unreachable'] });
+});
+
+test('a missing disk only limits the protection while another store has a recent backup', async () => {
+  const withoutDisk = (inventory: BackupInventory): BackupInventory => ({
+    ...inventory,
+    stores: [...inventory.stores, { store: 'disk', missing: 0, newestVerifiedMs: undefined, error: { code: 'store-missing', message: '' } }],
+  });
+  expect(assess(withoutDisk(await listStores({ bucket: 5 })), ACTIVE)).toMatchObject({ isReady: false, protection: 'limited' });
+  expect(assess(withoutDisk(await listStores({ bucket: 2 })), ACTIVE)).toMatchObject(EXPOSED);
+});
+
+test('recent backups of a cluster that nobody has accepted do not protect it', async () => {
+  const inventory = { ...(await listStores({ bucket: 5 })), unaccepted: { lineage: 'L', clusterId: '1' } };
+  expect(assess(inventory, ACTIVE)).toMatchObject({ ...EXPOSED, codes: ['generation-unaccepted'] });
 });
 
 describe('an active daemon without a backup schedule', () => {

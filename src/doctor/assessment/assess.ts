@@ -5,13 +5,11 @@
 import type { SuccessionState } from '../../backup/succession/verdict.ts';
 import { knownQuorum, QUORUM_UNKNOWN } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
-import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { CERTIFICATE_FAULT_CODES, isCertificateFault } from '../../telemetry/findings/certificates.ts';
 import { codesWhere, FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { RECOVERY_FINDINGS } from '../../telemetry/findings/members.ts';
 import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
 import { command } from '../../util/quote.ts';
-import { evaluateRejections } from '../backups/evaluate.ts';
 import { failureText, type BackupFacts } from '../backups/facts.ts';
 import type { HostReport } from '../host/examine.ts';
 import { deferToCauses, withHost } from '../host/symptoms.ts';
@@ -25,6 +23,7 @@ import { alarmFinding, monitoredAlarms, probedAlarm } from './alarms.ts';
 import { assessBackups, evaluateLag } from './backups.ts';
 import type { ClusterFacts, MaintenanceFacts, MonitoringFacts } from './facts.ts';
 import { isOutage, monitoredOutage } from './outage.ts';
+import { type Protection, protectionOf } from './protection.ts';
 
 export interface Assessment {
   /** Causes on this host and rival clusters come first. Any other cause precedes its symptoms. */
@@ -33,7 +32,7 @@ export interface Assessment {
   readonly unready: readonly Finding[];
   /** The backups as they count on this host. Undefined if they are off or unknown. */
   readonly backups: BackupFacts | undefined;
-  readonly isProtected: boolean;
+  readonly protection: Protection;
 }
 
 export function assessCluster(facts: ClusterFacts, nowMs: number): Assessment {
@@ -46,7 +45,7 @@ export function assessCluster(facts: ClusterFacts, nowMs: number): Assessment {
     findings,
     unready: findings.filter(({ code }) => FINDINGS[code].unready === true),
     backups: backups?.counted,
-    isProtected: backups !== undefined && !findings.some(endsProtection),
+    protection: protectionOf(findings, backups?.counted, nowMs),
   };
 }
 
@@ -55,24 +54,6 @@ export function assessChecks(checked: readonly CheckReport[], host: HostReport, 
   const reports = withHost(checked, host, { by, view });
   const causes = reports.flatMap(({ findings }) => findings).filter(({ role }) => role === 'cause');
   return reports.map((report) => ({ ...report, findings: explainFindings(report.findings, { view, state: succession, causes }) }));
-}
-
-/** Problems with etcd itself do not count: they may be serious, but the backups exist. */
-export function endsProtection({ code }: Pick<Finding, 'code'>): boolean {
-  return code in BACKUP_FINDINGS && FINDINGS[code].verdict === 'bad' && FINDINGS[code].unready === true;
-}
-
-/** Whether a restore would fail or lack data although the backups are intact. A finding explains why. */
-export function hasCaveat({ findings, backups }: Assessment): boolean {
-  const limits = backups?.inventory?.limits?.map(({ code }) => code) ?? [];
-  const caveats = new Set<string>([...REPLICATION_FAULT_CODES, ...limits, 'writes-left-behind', 'files-stale']);
-  // These limits leave the newest backup as it is.
-  caveats.delete('backup-unproved');
-  caveats.delete('backups-dropped');
-  caveats.delete('lifecycle-conflict');
-  caveats.delete('retention-failed');
-  caveats.delete('store-filling');
-  return findings.some(({ code, isShortfall }) => isShortfall === true || caveats.has(code));
 }
 
 /** A command reports what its one probe shows. A daemon first waits whether a problem of the members lasts. */
@@ -134,14 +115,6 @@ export interface Fault {
   readonly otherwise: string;
 }
 
-const ALWAYS_FAILING: ReadonlySet<FindingCode> = new Set([
-  ...REPLICATION_FAULT_CODES,
-  'backups-hidden',
-  'identity-mismatch',
-  'writes-left-behind',
-]);
-/** With a recent backup in another store, these only mean that one store is behind, unless it has been for too long. */
-const ONE_STORE_CODES: ReadonlySet<FindingCode> = new Set(['no-backup', 'backups-unknown', 'too-old', 'store-missing']);
 /** The finding for a member can be more specific than "unhealthy". */
 const UNHEALTHY_CODES = ['member-down', 'no-spare-member', 'foreign-member', 'removed-member', 'endpoint-silent'] as const;
 /** These explain a probe that reached no member. */
@@ -162,21 +135,9 @@ export function clusterFaults({ findings }: Assessment, view: ClusterView | unde
   return [...faults, ...memberFaults(view, unhealthy)];
 }
 
-export function backupFaults({ findings, backups }: Assessment, nowMs: number): Fault[] {
-  if (backups === undefined) return [];
-  const verified = backups.inventory?.newestVerified;
-  const hasRecentCopy = verified !== undefined && nowMs - verified.timeMs <= backups.maxAgeMs;
-  const isOnlyBehind = hasRecentCopy && evaluateRejections(backups, nowMs).length === 0;
-  const failing = findings.filter(endsProtection).filter(({ code }) => !isOnlyBehind || !ONE_STORE_CODES.has(code));
-  const shortfalls = findings.filter(({ isShortfall }) => isShortfall);
-  const faults = [...failing, ...shortfalls].map(faultOf);
-  if (backups.foreign !== undefined) faults.push({ codes: [], otherwise: 'the backups do not belong to this cluster' });
-  return faults;
-}
-
 function failsCluster({ code, role }: Finding): boolean {
   const hasRival = code in RECOVERY_FINDINGS && FINDINGS[code].verdict === 'bad';
-  return role === 'cause' || hasRival || ALWAYS_FAILING.has(code);
+  return role === 'cause' || hasRival || REPLICATION_FAULT_CODES.some((each) => each === code);
 }
 
 /** A member that its peers are connected to is up, even if this host cannot reach it. */
@@ -190,7 +151,7 @@ function memberFaults({ members }: ClusterView, unhealthy: readonly string[]): F
   return faults;
 }
 
-function faultOf({ code, measured }: Finding): Fault {
+export function faultOf({ code, measured }: Finding): Fault {
   return { codes: [code], otherwise: measured };
 }
 

@@ -6,7 +6,7 @@ import { formatBytes } from '../../util/units.ts';
 import { findingList } from './findings.ts';
 import { ago, type Content, exactly, formatSpan, html, type Html, icon, name, tableContent, VERDICT_LABELS } from './html.ts';
 import type { PageCluster, PageEtcd, PageJob, PageMember, PageStore } from './model.ts';
-import { newestLabelOf, protectionOf } from './summary.ts';
+import { isUnlisted, newestLabelOf } from './summary.ts';
 import { timeline } from './timeline.ts';
 
 export interface ClusterRenderOptions {
@@ -55,28 +55,27 @@ function keyFacts(cluster: PageCluster, nowMs: number): Html {
   const { newestMs, oldestMs } = backups;
   const share = etcd?.quota?.bytes === undefined ? undefined : etcd.quota.usedBytes / etcd.quota.bytes;
   return html`<ul class="key">
-    <li>${newestMs === undefined ? noBackupText(cluster, nowMs) : html`backup ${ago(newestMs, nowMs)}`}</li>
+    <li>${newestMs === undefined ? noBackupText(cluster) : html`backup ${ago(newestMs, nowMs)}`}</li>
     ${oldestMs !== undefined && html`<li>history: ${formatSpan(nowMs - oldestMs)}</li>`}${share !== undefined && html`<li>${percent(share)} of ${etcd?.quota?.isAssumed === true ? 'assumed quota' : 'quota'}</li>`}
   </ul>`;
 }
 
-function noBackupText(cluster: PageCluster, nowMs: number): string {
+function noBackupText(cluster: PageCluster): string {
   if (cluster.backupsOff === true) return 'backups are off';
   if (cluster.listing === true) return 'listing backups';
-  if (protectionOf(cluster, nowMs) === 'unlisted') return 'backups unknown';
+  if (isUnlisted(cluster)) return 'backups unknown';
   return cluster.backups.partial > 0 ? 'no complete backup' : 'no backup';
 }
 
 function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
   const { newestMs, maxAgeMs, oldestMs, provedMs, drilledMs, verifiedMs, nextMs, needs = [], days, recoveryWindow } = cluster.backups;
   const { isDrillOffline = false } = cluster.backups;
-  const protection = protectionOf(cluster, nowMs);
-  if (cluster.listing === true || protection === 'unlisted')
+  if (cluster.listing === true || isUnlisted(cluster))
     return html`<section>
       <h4>Backups</h4>
-      <p>${protection === 'unlisted' ? 'Unknown until every store can be listed.' : 'The stores are being listed.'}</p>
+      <p>${isUnlisted(cluster) ? 'Unknown until every store can be listed.' : 'The stores are being listed.'}</p>
     </section>`;
-  const exposed = protection === 'exposed';
+  const exposed = cluster.protection === 'exposed';
   const never = 'never';
   const windowLimits = (recoveryWindow?.limits ?? []).map((limit) => `; but ${limit.replaceAll('`', '')}`).join('');
   return html`<section>

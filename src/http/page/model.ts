@@ -1,5 +1,6 @@
 /** The data of the status page. The daemon fills it in from state that it already has, so a request never calls etcd or a store. */
 import type { RunDay } from '../../runs/day.ts';
+import type { ProtectionState } from '../../doctor/assessment/protection.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
 
 /** Times are in milliseconds since the Unix epoch. */
@@ -27,6 +28,7 @@ export interface PageCluster {
   /** The cluster is not configured, but is evaluated as if it were. */
   readonly watched?: true;
   readonly verdict: Verdict;
+  readonly protection: ProtectionState;
   /** The stores have not been listed yet, so nothing is known about the backups. */
   readonly listing?: boolean | undefined;
   /** `backup.enabled` is false, so `backups` is empty. */

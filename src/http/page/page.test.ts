@@ -11,9 +11,9 @@ function headlineOf(model: PageModel): string | undefined {
 
 describe('the headline', () => {
   const healthy = clusterOf('prod');
-  const old = { ...clusterOf('old', {}, 2 * DAY), verdict: 'bad' as const };
+  const old = { ...clusterOf('old', {}, 2 * DAY), verdict: 'bad' as const, protection: 'exposed' as const };
   const noQuorum = clusterOf('edge', { verdict: 'bad', findings: [{ code: 'no-quorum', measured: '1 of 3 members responds' }] });
-  const fresh = clusterOf('new', { verdict: 'unknown' });
+  const fresh = clusterOf('new', { verdict: 'unknown', protection: 'unknown' });
   const off = { ...fresh, name: 'edge', verdict: 'ok' as const, backupsOff: true, backups: { ...fresh.backups, newestMs: undefined } };
   test.each([
     ['a cluster without backups', [off], 'edge is available'],
@@ -58,12 +58,15 @@ describe('the summary agrees with the details', () => {
     expect(textOf({ ...healthy, verdict: 'warn', findings: [failed] }, down)).toContain('has no quorum prod: the last backup failed.');
   });
 
-  test('a failed backup or a shortfall is the headline, also without details', () => {
+  test('a failed backup, a shortfall or a limit is in the summary, also without details', () => {
     const failing = clusterOf('prod', { verdict: 'warn', findings: [failed] });
-    const short = { ...failing, findings: [{ ...failed, isShortfall: true as const }] };
+    const short = clusterOf('prod', { verdict: 'bad', protection: 'exposed', findings: [{ ...failed, isShortfall: true }] });
+    const limited = clusterOf('prod', { verdict: 'warn', protection: 'limited', findings: [{ code: 'store-ephemeral', measured: '' }] });
+    const publicText = (cluster: typeof healthy): string => textOf(...withoutDetails(modelOf([cluster])).clusters);
     expect(headlineOf(modelOf([failing]))).toBe('The last backup of prod failed');
-    expect(headlineOf(withoutDetails(modelOf([short])))).toBe('The newest backup of prod falls short of its configuration');
-    expect(textOf(short)).not.toContain('Protected for');
+    expect(publicText(short)).toContain('prod is not protected The newest backup falls short of its configuration.');
+    expect(publicText(limited)).toContain('prod is only partly protected Backups are on no persistent volume.');
+    expect(textOf(short) + textOf(limited)).not.toContain('Protected for');
   });
 
   test('the backups on the disk count while the bucket is down', () => {
@@ -102,7 +105,7 @@ describe('on a non-loopback address', () => {
 
   /** Replaces every string with a searchable marker. Codes and other enum values are kept. */
   function marked(value: unknown, path = ''): unknown {
-    if (typeof value === 'string') return /\.(code|verdict|role|drill)$/.test(path) ? value : `SECRET${path.replaceAll(/\W/g, '-')}`;
+    if (typeof value === 'string') return /\.(code|verdict|protection|role|drill)$/.test(path) ? value : `SECRET${path.replaceAll(/\W/g, '-')}`;
     if (Array.isArray(value)) return value.map((inner, index) => marked(inner, `${path}.${index}`));
     if (typeof value !== 'object' || value === null) return value;
     return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, marked(inner, `${path}.${key}`)]));

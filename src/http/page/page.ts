@@ -15,7 +15,7 @@ import { ago, constant, exactly, favicon, formatSpan, html, type Html, icon, nam
 import type { PageCluster, PageModel } from './model.ts';
 import { SCRIPT } from './script.ts';
 import { STYLES } from './styles.ts';
-import { newestLabelOf, protectionOf, summarize } from './summary.ts';
+import { newestLabelOf, summarize } from './summary.ts';
 
 export interface RenderedPage {
   readonly plain: Buffer;
@@ -167,13 +167,13 @@ function summaryFacts({ clusters: all, nowMs }: PageModel): Html | undefined {
   const several = known.length > 1;
   const oldest = worstOf(known, ({ backups }) => backups.newestMs, minimum)!;
   const reach = worstOf(known, ({ backups }) => backups.oldestMs, maximum);
-  const broken = evaluated.filter((cluster) => ['exposed', 'unlisted'].includes(protectionOf(cluster, nowMs)));
+  const broken = evaluated.filter(({ protection }) => protection === 'exposed');
   const since = worstOf(broken.length > 0 ? broken : evaluated, ({ sinceMs }) => sinceMs, broken.length > 0 ? minimum : maximum);
   const drilled = evaluated.every(({ backups }) => backups.drilledMs !== undefined && backups.isDrillOffline !== true)
     ? worstOf(evaluated, ({ backups }) => backups.drilledMs, minimum)
     : undefined;
   const newest = newestLabelOf(known);
-  const isDoubtful = broken.length === 0 && evaluated.some(({ findings }) => findings.some(({ isShortfall }) => isShortfall));
+  const isDoubtful = broken.length === 0 && evaluated.some(({ protection }) => protection === 'limited');
   return html`<dl>
     ${several ? fact(`${newest} backups`, html`up to ${formatSpan(nowMs - oldest)} old`, exactly(oldest)) : fact(`${newest} backup`, ago(oldest, nowMs), exactly(oldest))}
     ${since !== undefined && !isDoubtful && fact(broken.length > 0 ? 'Unprotected for' : 'Protected for', formatSpan(nowMs - since), html`since ${exactly(since)}`)}

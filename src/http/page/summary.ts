@@ -1,9 +1,9 @@
 /** The summary at the top of the page: is everything protected? */
-import { endsProtection } from '../../doctor/assessment/assess.ts';
 import { isOutage } from '../../doctor/assessment/outage.ts';
+import { restoreDangerOf } from '../../doctor/assessment/protection.ts';
 import { verdictOf, worst } from '../../doctor/report.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
-import { BACKUP_FINDINGS, SHORTFALL_TEXT } from '../../telemetry/findings/backups.ts';
+import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS, findingTextOf } from '../../telemetry/findings/findings.ts';
 import { capitalize, listText, plural } from '../../util/words.ts';
 import type { PageCluster, PageModel, PageStore } from './model.ts';
@@ -15,15 +15,9 @@ export interface PageSummary {
   readonly detail: string | undefined;
 }
 
-/** `unknown`: the daemon has not listed the stores yet. `unlisted`: it has tried and failed. */
-export type Protection = 'protected' | 'exposed' | 'unlisted' | 'unknown' | 'off';
-
-export function protectionOf({ backups, findings, verdict, listing, backupsOff }: PageCluster, nowMs: number): Protection {
-  if (backupsOff === true) return 'off';
-  if (findings.some(({ code }) => code === 'backups-unknown')) return 'unlisted';
-  if (findings.some(endsProtection)) return 'exposed';
-  if (backups.newestMs === undefined) return listing === true || verdict === 'unknown' ? 'unknown' : 'exposed';
-  return backups.maxAgeMs !== undefined && nowMs - backups.newestMs > backups.maxAgeMs ? 'exposed' : 'protected';
+/** The daemon has tried to list the stores, and failed. */
+export function isUnlisted({ findings }: PageCluster): boolean {
+  return findings.some(({ code }) => code === 'backups-unknown');
 }
 
 /** The verdict is never better than that of a cluster. */
@@ -34,7 +28,7 @@ export function summarize(model: PageModel): PageSummary {
   return { ...summary, verdict: worst([summary.verdict, pending, ...ofDaemon, ...model.clusters.map(({ verdict }) => verdict)]) };
 }
 
-function explain({ clusters, findings, nowMs, starting = false, watching = false }: PageModel): PageSummary {
+function explain({ clusters, findings, starting = false, watching = false }: PageModel): PageSummary {
   const broken = findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
   if (broken !== undefined) return { verdict: 'bad', headline: capitalize(findingTextOf(broken).title), detail: findingTextOf(broken).why };
   if (clusters.length === 0) {
@@ -42,14 +36,7 @@ function explain({ clusters, findings, nowMs, starting = false, watching = false
     return { verdict: 'unknown', headline: watching ? 'No backups found yet' : 'No cluster is configured', detail: undefined };
   }
 
-  const byProtection = Map.groupBy(clusters, (cluster) => protectionOf(cluster, nowMs));
-  const {
-    exposed = [],
-    unlisted = [],
-    unknown = [],
-    protected: safe = [],
-    off = [],
-  } = Object.fromEntries(byProtection) as Partial<Record<Protection, PageCluster[]>>;
+  const { exposed = [], unlisted = [], unknown = [], limited = [], protected: safe = [], off = [] } = Object.groupBy(clusters, groupOf);
   if (exposed.length > 0) {
     return { verdict: 'bad', headline: `${subject(exposed, clusters)} not protected`, detail: reasonOf(exposed) };
   }
@@ -63,6 +50,7 @@ function explain({ clusters, findings, nowMs, starting = false, watching = false
     return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail };
   }
   if (unknown.length > 0) return { verdict: 'unknown', headline: 'Listing backups', detail: unknownText };
+  if (limited.length > 0) return summarizeLimits(limited);
   const failing = clusters.filter(({ findings: own }) => own.some(({ code }) => code === 'backup-failed'));
   if (failing.length > 0) return summarizeFailures(failing);
   const unprobed = off.filter(({ verdict, etcd }) => verdict === 'unknown' && etcd === undefined);
@@ -78,19 +66,24 @@ function explain({ clusters, findings, nowMs, starting = false, watching = false
   return { verdict: 'ok', headline, detail: starting ? 'Other clusters are still starting.' : offText };
 }
 
+/** Two causes have a headline of their own. */
+function groupOf(cluster: PageCluster): PageCluster['protection'] | 'off' | 'unlisted' {
+  if (cluster.backupsOff === true) return 'off';
+  return isUnlisted(cluster) ? 'unlisted' : cluster.protection;
+}
+
 export function lacksCopies({ missing, isIdle = false }: PageStore): boolean {
   return missing > 0 && !isIdle;
 }
 
-/** The stored backups are recent enough, but the last attempt was no success. */
+function summarizeLimits(limited: readonly PageCluster[]): PageSummary {
+  const limit = limited.length === 1 ? limited[0]!.findings.find((finding) => restoreDangerOf(finding) !== 'no') : undefined;
+  const detail = limit && `${capitalize(findingTextOf(limit).title)}.`;
+  return { verdict: 'warn', headline: `${namesOf(limited)} ${plural(limited.length, 'is', 'are')} only partly protected`, detail };
+}
+
+/** The stored backups are recent enough, but the last attempt has failed. */
 function summarizeFailures(failing: readonly PageCluster[]): PageSummary {
-  const short = failing.filter(({ findings }) => findings.some(({ isShortfall }) => isShortfall));
-  if (short.length > 0)
-    return {
-      verdict: 'warn',
-      headline: `The newest backup of ${namesOf(short)} falls short of its configuration`,
-      detail: SHORTFALL_TEXT.why,
-    };
   return {
     verdict: 'warn',
     headline: `The last backup of ${namesOf(failing)} failed`,
@@ -113,9 +106,9 @@ function backupProblemsText(clusters: readonly PageCluster[]): string | undefine
   return clusters.length === 1 ? `${capitalize(title)}.` : `${first.name}: ${title}.`;
 }
 
-function hasBackupProblem({ findings, backups, stores }: PageCluster): boolean {
+function hasBackupProblem({ protection, findings, backups, stores }: PageCluster): boolean {
   const hasFaultyCopies = backups.partial + backups.damaged > 0 || stores.some(({ error, missing }) => error !== undefined || missing > 0);
-  return hasFaultyCopies || findings.some(({ code }) => code in BACKUP_FINDINGS);
+  return hasFaultyCopies || protection === 'limited' || findings.some(({ code }) => code in BACKUP_FINDINGS);
 }
 
 function worstFindingOf({ findings }: PageCluster): Finding | undefined {
@@ -147,7 +140,7 @@ function subject(some: readonly PageCluster[], all: readonly PageCluster[]): str
 function reasonOf(exposed: readonly PageCluster[]): string {
   if (exposed.length > 1) return `Affected: ${namesOf(exposed)}.`;
   const { findings } = exposed[0]!;
-  const finding = findings.find(({ code }) => code in BACKUP_FINDINGS);
+  const finding = findings.find((each) => restoreDangerOf(each) === 'yes');
   const symptom = finding === undefined ? 'it has no recent backup' : findingTextOf(finding).title;
   const outage = findings.find(isOutage);
   return `${capitalize(outage === undefined ? symptom : `${findingTextOf(outage).title}, and ${symptom}`)}.`;

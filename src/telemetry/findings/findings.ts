@@ -58,7 +58,7 @@ export function findingTextOf({
   return isUnreached === true ? { ...text, ...UNREACHED_TEXT } : text;
 }
 
-type Topic = Readonly<Partial<Record<FindingCode, FindingText>>>;
+type Topic = Readonly<Partial<Record<FindingCode, FindingRow>>>;
 
 /** The topics appear in this order in docs/reference/findings.md. */
 export const FINDING_TOPICS: Readonly<Record<string, Topic>> = {

@@ -60,7 +60,7 @@ export const MEMBER_FINDINGS = {
   'members-diverged': {
     verdict: 'bad',
     unready: true,
-    endangersRestore: 'yes',
+    endangersRestore: 'partly',
     title: 'members have diverged',
     why: 'They apply the same raft entries to different data, so a read depends on the member that serves it. etcd does not repair this.',
     ...actWithNote(
@@ -72,7 +72,7 @@ export const MEMBER_FINDINGS = {
   'writes-time-out': {
     verdict: 'bad',
     unready: true,
-    endangersRestore: 'yes',
+    endangersRestore: 'partly',
     title: 'reads work, but writes time out',
     why: 'Clients of the member cannot write or get leases, although its health check may pass.',
     ...actWithNote(

@@ -40,7 +40,7 @@ export interface BackupFindingRow extends FindingRow {
 export type RestoreDanger =
   /** A restore may fail, or lose more writes than `backup.maxAge` allows. The cluster is not protected, and `status` fails. */
   | 'yes'
-  /** The newest data comes back, but not everything else, or not in every way. No summary calls the cluster protected. */
+  /** A recent backup restores, but may lack something, or not in every way. No summary calls the cluster protected. */
   | 'partly'
   | 'no';
 

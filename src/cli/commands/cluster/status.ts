@@ -6,7 +6,7 @@ export const definition = defineCommand({
   description: `Shows the members with their database sizes, quotas and alarms, the next maintenance step, and the newest backups and drills. For clusters that are only watched, it shows the backups (docs/reference/watch.md).\nIf something is wrong, the last line gives the reason for exit code 1.\n${COVERS_ALL_CLUSTERS}`,
   exitCodes: {
     0: 'the cluster is healthy and has a recent verified backup',
-    1: 'a member is down, quorum is lost, an alarm is active, or the backups are missing, too old or invalid',
+    1: 'a member is down, quorum is lost, an alarm is active, or the cluster is not protected: its backups are missing, too old, invalid or not accepted',
   },
   examples: [
     ['etcd-warden status', 'with a configuration file'],
