@@ -56,9 +56,7 @@ export function slotsOf(history: History, rules: SlotRules): SlotAccount {
   let slotCount = 0;
   for (const own of Map.groupBy(history.attempts, scheduleNameOf).values()) {
     const schedule = own[0]!.run?.schedule;
-    const isValid =
-      schedule !== undefined && isTimeZone(schedule.timeZone, end) && checkCron(schedule.cron, schedule.timeZone, end) === undefined;
-    if (!isValid) continue;
+    if (schedule === undefined || !isValidSchedule(schedule, end)) continue;
 
     const { shortestMs, longestMs } = runGaps(schedule.cron, end);
     const isReplaced = isReplacedAfter(own, history, rules);
@@ -85,6 +83,10 @@ export function slotsOf(history: History, rules: SlotRules): SlotAccount {
     schedules.push({ schedule, fromMs, toMs: Math.min(toMs, rules.untilMs), maxAgeMs: defaultMaxAgeMs(longestMs), isReplaced, slots });
   }
   return { schedules, uncounted: new TimeRanges(counted).restOf(rules) };
+}
+
+export function isValidSchedule({ cron, timeZone }: RunSchedule, now: Date): boolean {
+  return isTimeZone(timeZone, now) && checkCron(cron, timeZone, now) === undefined;
 }
 
 function scheduleNameOf({ run }: Pick<Attempt, 'run'>): string | undefined {

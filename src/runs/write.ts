@@ -16,6 +16,7 @@ import { silentLogger } from '../telemetry/logger.ts';
 import { raceTimeout } from '../util/timeouts.ts';
 import { batchKey, encodeBatch, recordPrefix } from './format.ts';
 import { pendingRunsOf } from './pending.ts';
+import { isValidSchedule } from './slots.ts';
 import type { BackupRun, CheckRun, Run, RunSchedule } from './types.ts';
 
 /** The run is over, and an operator or a heartbeat waits for its result. */
@@ -125,12 +126,26 @@ export function runScheduleOf({ cron, timeZone }: Schedule): RunSchedule | undef
   return cron === undefined ? undefined : { cron: cron.trim().split(/\s+/).join(' '), timeZone };
 }
 
-export function startedRunOf(request: RunRequest, { backup }: ClusterConfig, startedAt: Date, endedAt: Date): StartedRun {
+/** Returns the schedule of the timer that has started this run, unless the configuration has one. */
+export async function findTimerSchedule(request: RunRequest, { backup }: ClusterConfig, now: Date): Promise<RunSchedule | undefined> {
+  if (starterOf(request) !== 'command' || backup.isScheduleGiven === true) return undefined;
+  const { readTimerSchedule } = await import('../platform/own-timer.ts');
+  const schedule = await readTimerSchedule();
+  return schedule !== undefined && isValidSchedule(schedule, now) ? schedule : undefined;
+}
+
+export function startedRunOf(
+  request: RunRequest,
+  { backup }: ClusterConfig,
+  startedAt: Date,
+  endedAt: Date,
+  ofTimer?: RunSchedule,
+): StartedRun {
   const by = starterOf(request);
   const durationMs = Math.max(0, endedAt.getTime() - startedAt.getTime());
   const run: StartedRun = { kind: 'backup', ...newEntry(startedAt), by, durationMs };
   // A timer does not follow the default schedule.
-  const schedule = by === 'command' && backup.isScheduleGiven !== true ? undefined : runScheduleOf(backup.schedule);
+  const schedule = by === 'command' && backup.isScheduleGiven !== true ? ofTimer : runScheduleOf(backup.schedule);
   if (schedule === undefined) return run;
   const slotMs =
     request.slot === undefined ? runsOf(schedule.cron, schedule.timeZone).latest(startedAt.getTime()) : Date.parse(request.slot);

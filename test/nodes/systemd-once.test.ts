@@ -29,6 +29,7 @@ test('the timer takes backups, and maintains etcd unless the configuration turns
   expect(await host.journal('etcd-warden-once')).toMatch(/backup:? +done.*verification:? +done.*Finished.*backup:? +done.*Finished/s);
   expect((await listBackups(host)).filter((id) => !before.includes(id))).toHaveLength(1);
   expect(await readMaintenanceRecord()).not.toBe('');
+  expect(await host.sh('etcd-warden report --strict')).toMatch(/main: met.*0 \* \* \* \*/s);
 
   // A reload starts no further run. The hourly time is moved away, because it could fall into these seconds.
   const shipped = await host.sh("systemctl cat etcd-warden-once.timer | grep -E '^On[A-Za-z]+Sec='");

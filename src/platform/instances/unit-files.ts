@@ -284,7 +284,7 @@ export function parseEnvironmentFile(text: string): ReadonlyMap<string, string> 
 
 // Finds the timers that an operator runs besides the shipped one, such as a copy of it with `backup --prune`.
 
-const ENABLED_TIMERS = 'etc/systemd/system/timers.target.wants';
+export const ENABLED_TIMERS = 'etc/systemd/system/timers.target.wants';
 const SHIPPED_TIMER = 'etcd-warden-once.timer';
 const CONFIG_ASSIGNMENT = 'ETCD_WARDEN_CONFIG=';
 
