@@ -7,13 +7,14 @@ import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, errorDetails } from '../errors.ts';
-import { type BackupWarning, isShortfall } from '../format/backup-warnings.ts';
+import type { BackupWarning } from '../format/backup-warnings.ts';
 import type { BackupRun } from '../runs/types.ts';
-import { failedRunOf, recordRuns, type RunRequest, startedRunOf, type StoreContact } from '../runs/write.ts';
+import { failedRunOf, findTimerSchedule, recordRuns, type RunRequest, startedRunOf, type StoreContact } from '../runs/write.ts';
 import { clusterOf, targetStoresOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { withIdentityWarnings } from './identity-check.ts';
+import { recordedOutcomeOf } from './shortcomings.ts';
 import type { BackupHooks, BackupRequest, TakenBackup } from './take/backup-run.ts';
 import type { BackupResult } from './take/manifest.ts';
 import type { Relatives } from './take/succession.ts';
@@ -148,9 +149,12 @@ async function recordBackupRun(attempt: EndedAttempt, stores: readonly Store[], 
   const { request, startedAt, outcome, listed } = attempt;
   try {
     const cluster = clusterOf(context.config, request.cluster);
-    const started = { ...startedRunOf(request, cluster, startedAt, context.now()), previous: previousBackupOf(attempt) };
+    const ofTimer = await findTimerSchedule(request, cluster, startedAt);
+    const started = { ...startedRunOf(request, cluster, startedAt, context.now(), ofTimer), previous: previousBackupOf(attempt) };
     const run =
-      outcome instanceof Error ? failedRunOf(started, cluster, failureCodeOf(outcome, context)) : { ...started, ...successOf(outcome) };
+      outcome instanceof Error
+        ? failedRunOf(started, cluster, failureCodeOf(outcome, context))
+        : { ...started, ...recordedOutcomeOf(await withIdentityWarnings(outcome, cluster)) };
     const targets = stores.filter(({ name }) => targetStoresOf(cluster).includes(name));
     await recordRuns(targets, cluster.name, [run], (store) => contactOf(store, run, listed), context);
   } catch (error) {
@@ -172,18 +176,4 @@ function contactOf(name: string, { outcome, code = '', stores }: BackupRun, list
   const isUnlisted = listed?.unreachable.some(({ store }) => store === name) === true;
   const isStoreFault = code.startsWith('store-') || code === 'disk-failed';
   return isUnlisted || isStoreFault ? 'failed' : 'unknown';
-}
-
-type Outcome = Pick<BackupRun, 'outcome' | 'stores' | 'backup' | 'shortfalls' | 'proved'>;
-
-function successOf({ outcome, id, stores, warnings, suspect, proof }: BackupResult): Outcome {
-  if (outcome === 'skipped') return { outcome, stores: [] };
-  const shortfalls = [...new Set(warnings.filter(isShortfall).map(({ code }) => code)), ...(suspect === undefined ? [] : ['suspect'])];
-  return {
-    outcome,
-    backup: id,
-    stores: stores.map(({ store, outcome: state, error }) => (state === 'stored' ? { store } : { store, code: error?.code ?? 'failed' })),
-    shortfalls: shortfalls.length === 0 ? undefined : shortfalls,
-    proved: proof === undefined ? undefined : true,
-  };
 }

@@ -1,6 +1,6 @@
 /**
  * Finds out whether the identity of this host decrypts the backups. After half a key rotation it does not, although they
- * are intact. Nothing about that is stored, because another host may have the key.
+ * are intact. No manifest says so, because another host may have the key.
  */
 import { createHeader, loadIdentities, openHeader } from '../archive/age/age.ts';
 import { canDecryptObject } from '../archive/open.ts';

@@ -5,6 +5,7 @@ import type { CommandName } from '../config/command-traits.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
 import type { JobContext } from '../context.ts';
 import { usageError, WardenError } from '../errors.ts';
+import type { HeartbeatRound } from '../notify/heartbeat-round.ts';
 import { parseDuration } from '../util/units.ts';
 import type { Output } from './output/terminal.ts';
 import type { Text } from './output/text.ts';
@@ -91,6 +92,8 @@ interface InvocationWith<Options> {
   readonly loaded: LoadedConfig;
   /** Loads the configuration with its stores, for a command that works without them. Returns undefined if that fails. */
   readonly loadWithStores?: () => LoadedConfig | undefined;
+  /** Set if the command covers several clusters. */
+  readonly heartbeats?: HeartbeatRound | undefined;
   readonly context: JobContext;
   readonly output: Output;
   readonly json: boolean;

@@ -17,6 +17,7 @@ import {
 } from '../../test/support/daemon-fakes.ts';
 import { viewOfStatuses } from '../../test/support/etcd/membership.ts';
 import { freePorts } from '../../test/support/network/ports.ts';
+import { startReceiver } from '../../test/support/network/receiver.ts';
 import type { Config } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import type { MemberStatus } from '../etcd/types.ts';
@@ -134,6 +135,25 @@ describe('the daemon', () => {
       },
     };
   }
+
+  test('a cluster does not ping the heartbeat URL of another whose backup has failed', async () => {
+    const receiver = await startReceiver();
+    const backup = { heartbeatUrl: { origin: 'test', read: () => receiver.url }, retries: 0 };
+    const config = daemonConfig(
+      directory,
+      ['dead', 'alive'].map((name) => clusterConfig({ name, backup })),
+    );
+    const { clock, jobs, logged, stop, daemon } = await start({ config });
+    await clock.advance(MINUTE);
+    jobs.backups()[0]!.reject(new WardenError('unreachable', 'no member responds'));
+    await settle();
+    jobs.backups()[1]!.resolve(backupResult());
+    await settle();
+    stop.abort();
+    await daemon;
+    await receiver.close();
+    expect([receiver.heard, logged('another cluster with this URL has failed')]).toEqual([[], true]);
+  });
 
   test('a reload that switches backups off ends their jobs, findings and metrics, and another one brings them back', async () => {
     const failure = new WardenError('store-unavailable', 'the store is down');

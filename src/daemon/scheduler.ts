@@ -1,5 +1,6 @@
 /** Drives all configured clusters: it calls each controller's `tick` whenever work may be due. */
 import { createHash } from 'node:crypto';
+import { findHeartbeatPeers } from '../config/heartbeats.ts';
 import { packConfig } from '../config/pack.ts';
 import { storeIdsOf, storeLocationsOf } from '../config/store-locations.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
@@ -9,6 +10,7 @@ import { minimum } from '../util/values.ts';
 import { MAX_SLEEP_MS } from './clock.ts';
 import { ClusterController, type ClusterStatus, type ControllerPorts } from './cluster/controller.ts';
 import { initCounters } from './cluster/job-metrics.ts';
+import { withholdsHeartbeat } from './cluster/shared-heartbeat.ts';
 import { configurationFor } from './jobs/child-process.ts';
 
 const OBSERVE_INTERVAL_MS = 60_000;
@@ -34,6 +36,7 @@ export class Scheduler {
   readonly #storeIds = new Map<string, readonly string[]>();
   /** Per cluster: a hash of the configuration that its recorder receives. */
   readonly #settings = new Map<string, string>();
+  #clusters: Config['clusters'] = {};
   #wake = new AbortController();
   /** This time and the next are on the monotonic clock. */
   #tickedMs: number;
@@ -49,6 +52,7 @@ export class Scheduler {
   async apply(config: Config, fileDigest?: string): Promise<void> {
     const { clusters, stores, stateDir } = config;
     const { logger, metrics } = this.#ports;
+    this.#clusters = clusters;
     for (const [name, controller] of this.#controllers) if (clusters[name] === undefined) await this.#remove(name, controller);
     for (const cluster of Object.values(clusters)) {
       const { name } = cluster;
@@ -69,7 +73,13 @@ export class Scheduler {
       }
       const clusterMetrics = createClusterMetrics(metrics, cluster);
       this.#clusterMetrics.set(name, clusterMetrics);
-      const ports = { ...this.#ports, metrics: clusterMetrics, logger: logger.child({ cluster: name }), wake: () => this.wake() };
+      const ports = {
+        ...this.#ports,
+        metrics: clusterMetrics,
+        logger: logger.child({ cluster: name }),
+        wake: () => this.wake(),
+        failingHeartbeatPeers: () => this.#findFailingHeartbeatPeers(name),
+      };
       const controller = new ClusterController(cluster, stateDir, ports, () => this.#storeIds.get(name) ?? []);
       controller.onConfigLoaded(config.file, fileDigest);
       await controller.open();
@@ -152,6 +162,15 @@ export class Scheduler {
   /** Lets the standbys take over immediately. */
   async resign(): Promise<void> {
     await Promise.allSettled([...this.#controllers.values()].map((controller) => controller.resign()));
+  }
+
+  #findFailingHeartbeatPeers(name: string): string[] {
+    const cluster = this.#clusters[name];
+    // A reload has removed the cluster during its last backup.
+    if (cluster === undefined) return [];
+    const nowMs = this.#ports.clock.now();
+    const statuses = findHeartbeatPeers(cluster, Object.values(this.#clusters)).flatMap((peer) => this.get(peer.name)?.status() ?? []);
+    return statuses.filter((status) => withholdsHeartbeat(status, nowMs)).map((status) => status.cluster);
   }
 
   async #remove(name: string, controller: ClusterController): Promise<void> {

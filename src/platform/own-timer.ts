@@ -28,8 +28,8 @@ export async function readTimerSchedule(root = '/'): Promise<TimerSchedule | und
   const [calendar, ...others] = effective.filter((each) => each.name === 'OnCalendar');
   if (calendar === undefined || others.length > 0) return undefined;
   // Node has no name for a zone that it does not know.
-  const { timeZone = 'Etc/Unknown' }: { timeZone?: string } = new Intl.DateTimeFormat().resolvedOptions();
-  return scheduleOfCalendar(calendar.value, timeZone);
+  const local: { timeZone?: string } = new Intl.DateTimeFormat().resolvedOptions();
+  return scheduleOfCalendar(calendar.value, local.timeZone ?? 'Etc/Unknown');
 }
 
 const SHORTHANDS = new Map([

@@ -129,6 +129,7 @@ const RUN_READERS = new Map<string, json.Reader<Run>>([
       stores: json.list(json.record<StoreOutcome>({ store: json.text, code: optional(code) }), MAX_STORES),
       code: optional(code),
       shortfalls: optional(json.list(code, MAX_STORES)),
+      unaccepted: optional(json.lineage),
       proved: optional(json.onlyTrue),
     }),
   ],

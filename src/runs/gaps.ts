@@ -3,6 +3,7 @@ import { timeOfId } from '../format/ids.ts';
 import { maximum, minimum } from '../util/values.ts';
 import { type Attempt, COPIED, type History, type Period, type TimeRange, TimeRanges, UNCONFIRMED } from './history.ts';
 import type { CountedSchedule, Slot, SlotAccount } from './slots.ts';
+import { isFlaw } from './success.ts';
 
 export interface Times {
   readonly from: string;
@@ -14,7 +15,7 @@ export interface Times {
 export interface Interval extends Times {
   /** No backup has ended it within the period. */
   readonly ongoing: boolean;
-  /** The error codes of its failed runs, or `overrun`, `paused`, `stopped` or `suspect`. Empty if the cause is unknown. */
+  /** The error codes of its failed runs, or `overrun`, `paused`, `stopped` or a flaw of its backups. Empty if the cause is unknown. */
   readonly causes: readonly string[];
   /** The limit that applied. Absent if none is known. */
   readonly maxAgeMs: number | undefined;
@@ -86,7 +87,6 @@ interface Facts extends GapRules {
 }
 
 const MAX_INTERVALS = 6;
-const SUSPECT = 'suspect';
 
 export function gapsOf(history: History, { schedules, uncounted }: SlotAccount, rules: GapRules): Gaps {
   const facts = { ...rules, history, schedules };
@@ -136,8 +136,8 @@ function withoutRepeatedSlots(attempts: readonly Attempt[]): Attempt[] {
   return kept;
 }
 
-function eventOf({ timeMs, isSuspect }: Attempt, code: string | undefined): Event {
-  return { timeMs, code: code ?? (isSuspect ? SUSPECT : undefined) };
+function eventOf({ timeMs, flaw }: Attempt, code: string | undefined): Event {
+  return { timeMs, code: code ?? flaw };
 }
 
 /** Splits the time from the first event to `endMs` at each backup, and returns the parts that reach into the period. */
@@ -207,7 +207,7 @@ function gapOf(span: Span, lost: readonly Slot[], { pauses, stops }: History): G
   if (lost.some((slot) => slot.isOverrun)) causes.push('overrun');
   if (pauses.overlaps(span)) causes.push('paused');
   if (stops.overlaps(span)) causes.push('stopped');
-  const failedRuns = span.codes.filter((code) => code !== SUSPECT).length;
+  const failedRuns = span.codes.filter((code) => !isFlaw(code)).length;
   return { ...intervalOf(span, causes), failedRuns, missedSlots: lost.filter(({ outcome }) => outcome === 'missed').length };
 }
 
@@ -221,13 +221,12 @@ function storeGapsOf(store: string, facts: Facts): { summary: StoreGaps; spans: 
   const outcomeOf = ({ stores }: Attempt): Attempt['stores'][number] | undefined => stores.find((each) => each.store === store);
   const own = attempts.filter((attempt) => outcomeOf(attempt) !== undefined);
   const copies = facts.history.copies.filter((copy) => copy.store === store);
+  const flaws = new Map(attempts.map(({ backup, flaw }) => [backup, flaw]));
   const arrivals = [
     ...own.map((attempt) => ({ ...eventOf(attempt, outcomeOf(attempt)!.code), backup: attempt.backup })),
-    ...copies.map(({ time, backup }) => ({ timeMs: Date.parse(time), code: undefined, backup })),
+    ...copies.map(({ time, backup }) => ({ timeMs: Date.parse(time), code: flaws.get(backup), backup })),
   ].sort((a, b) => a.timeMs - b.timeMs);
-  const stored = arrivals.filter(
-    ({ timeMs, code }) => timeMs >= facts.sinceMs && (code === undefined || code === COPIED || code === SUSPECT),
-  );
+  const stored = arrivals.filter(({ timeMs, code }) => timeMs >= facts.sinceMs && (code === undefined || code === COPIED || isFlaw(code)));
 
   // A manual backup may leave out stores that the schedule still fills.
   const isInUse = [attempts.at(-1), attempts.findLast(({ run }) => run?.by === 'schedule')].includes(own.at(-1));

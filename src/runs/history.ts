@@ -1,4 +1,5 @@
 /** Reads the recorded runs of a cluster, and joins them with the backups that still exist into one sequence of attempts. */
+import { unacceptedBackupsOf, wasAcceptedLater } from '../catalog/generations/mismatch.ts';
 import { type Backup, type Catalog, isImported, type Trust } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { timeOfId } from '../format/ids.ts';
@@ -7,6 +8,7 @@ import type { Store } from '../store/types.ts';
 import { partitionPoint, pushAll } from '../util/values.ts';
 import { dayOf, dayPrefix, parseRecordKey, startOf } from './format.ts';
 import { type ObjectContent, StoredRecord } from './objects.ts';
+import { type Flaw, flawOf, shortfallCodesOf } from './success.ts';
 import type { BackupRun, CopyRun, Recorded, StoreOutcome } from './types.ts';
 
 // Reads the record of a cluster from all its stores. Each store has the entries that reached it, so their union counts.
@@ -127,8 +129,8 @@ export interface Attempt {
   /** Absent for a backup that exists, but is not in the record. */
   readonly run: Recorded<BackupRun> | undefined;
   readonly isUnsigned: boolean;
-  /** No restore chooses such a backup, so it does not end a time without one. */
-  readonly isSuspect: boolean;
+  /** Such a backup does not end a time without one. */
+  readonly flaw: Flaw | undefined;
 }
 
 export interface TimeRange {
@@ -177,6 +179,8 @@ export class TimeRanges {
   }
 }
 
+type Stored = Pick<Catalog, 'backups' | 'generations' | 'facts' | 'unreachable'>;
+
 /** What has happened up to the end of a period. */
 export class History {
   /** Oldest first, like the copies. */
@@ -187,14 +191,17 @@ export class History {
   /** The times in which a backup may have been taken that the attempts lack. */
   readonly holes: TimeRanges;
 
-  constructor(record: RunRecord, { backups, unreachable }: Pick<Catalog, 'backups' | 'unreachable'>, period: Period, nowMs: number) {
+  constructor(record: RunRecord, catalog: Stored, period: Period, nowMs: number) {
     const { runs } = record;
-    const recorded = runs.filter((run) => run.kind === 'backup').map(attemptOfRun);
+    const { backups, unreachable } = catalog;
+    const backupRuns = runs.filter((run) => run.kind === 'backup');
+    const unaccepted = unacceptedGenerationsOf(backupRuns, catalog);
+    const recorded = backupRuns.map((run) => attemptOfRun(run, unaccepted.get(run.backup)));
     // A stored backup outranks an entry that may be forged.
     const recordedIds = new Set(recorded.flatMap(({ backup, isUnsigned }) => (isUnsigned ? [] : [backup])));
     const stored = backups
       .filter((backup) => !isImported(backup) && !recordedIds.has(backup.id))
-      .map((backup) => attemptOfBackup(backup, unreachable));
+      .map((backup) => attemptOfBackup(backup, unreachable, unaccepted.get(backup.id)));
     const copies = runs.filter((run) => run.kind === 'copy');
     const all = withUnrecordedCopies([...recorded, ...stored], backups, copies).sort((a, b) => a.timeMs - b.timeMs);
 
@@ -211,7 +218,17 @@ export class History {
   }
 }
 
-function attemptOfRun(run: Recorded<BackupRun>): Attempt {
+/** Returns the generation of each backup that is not accepted today, by the backup's ID. An entry outlives its backup. */
+function unacceptedGenerationsOf(runs: readonly BackupRun[], catalog: Stored): Map<string | undefined, string> {
+  const found = new Map<string | undefined, string>(unacceptedBackupsOf(catalog).map(({ id, generationId }) => [id, generationId]));
+  for (const [generationId, own] of Map.groupBy(runs, ({ unaccepted }) => unaccepted)) {
+    if (generationId === undefined || wasAcceptedLater(catalog, generationId)) continue;
+    for (const { backup } of own) found.set(backup, generationId);
+  }
+  return found;
+}
+
+function attemptOfRun(run: Recorded<BackupRun>, unaccepted: string | undefined): Attempt {
   const { outcome, backup, previous, stores, durationMs } = run;
   const timeMs = Date.parse(run.time);
   const isTaken = outcome === 'complete' || outcome === 'skipped';
@@ -224,12 +241,16 @@ function attemptOfRun(run: Recorded<BackupRun>): Attempt {
     stores,
     run,
     isUnsigned: run.signed === false,
-    isSuspect: run.shortfalls?.includes('suspect') === true,
+    flaw: flawOf({ shortfalls: run.shortfalls, unaccepted }),
   };
 }
 
 /** A manifest does not name the stores that failed while it was published, so the copies count too. */
-function attemptOfBackup({ id, timeMs, manifest, copies, suspect, pruned = [] }: Backup, unreachable: Catalog['unreachable']): Attempt {
+function attemptOfBackup(
+  { id, timeMs, manifest, copies, suspect, pruned = [] }: Backup,
+  unreachable: Catalog['unreachable'],
+  unaccepted: string | undefined,
+): Attempt {
   const { stores, failedStores = [], parent, timings } = manifest;
   const isUnlisted = (name: string): boolean => unreachable.some(({ store }) => store === name);
   const lacking = stores.filter((name) => copies.some((copy) => copy.store === name && copy.manifest === 'missing'));
@@ -247,7 +268,7 @@ function attemptOfBackup({ id, timeMs, manifest, copies, suspect, pruned = [] }:
     stores: stores.map(outcomeOf),
     run: undefined,
     isUnsigned: false,
-    isSuspect: suspect !== undefined,
+    flaw: flawOf({ shortfalls: shortfallCodesOf(manifest.warnings, suspect), unaccepted }),
   };
 }
 

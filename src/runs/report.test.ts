@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { seedBackup } from '../../test/support/backups/backups.ts';
+import { seedAcceptance, seedBackup } from '../../test/support/backups/backups.ts';
+import { GENERATION_TWO } from '../../test/support/backups/manifests.ts';
 import { HOURLY, idAt, sampleRun } from '../../test/support/backups/runs.ts';
 import { seeded } from '../../test/support/random.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
@@ -22,7 +23,7 @@ const LIMIT_MS = 2.25 * HOUR_MS;
 const BOTH = { stores: [{ store: 'disk' }, { store: 's3' }] };
 const WITHOUT_S3 = { outcome: 'partial', stores: [{ store: 'disk' }, { store: 's3', code: 'store-unavailable' }] } as const;
 
-interface Scenario extends Partial<Pick<Catalog, 'backups' | 'facts' | 'unreachable'>>, Partial<ReportRules> {
+interface Scenario extends Partial<Pick<Catalog, 'backups' | 'generations' | 'facts' | 'unreachable'>>, Partial<ReportRules> {
   /** By default, the period starts with the first run. */
   readonly since?: string;
   readonly anomalies?: RunRecord['anomalies'];
@@ -33,7 +34,7 @@ function report(runs: readonly Recorded[], now: string, scenario: Scenario = {})
   const nowMs = Date.parse(at(now));
   const unset = { configured: undefined, givenMaxAgeMs: undefined, defaultMaxAgeMs: undefined, isSinceDefault: false };
   return reportOf(
-    { cluster: 'prod', backups: [], drills: [], facts: [], unreachable: [], ...scenario },
+    { cluster: 'prod', backups: [], drills: [], generations: [], facts: [], unreachable: [], ...scenario },
     { runs: runs.toSorted((a, b) => (a.id < b.id ? -1 : 1)), anomalies, unreachable: [] },
     { ...unset, sinceMs: Date.parse(at(since)), untilMs: nowMs, nowMs, ...scenario },
   );
@@ -283,6 +284,45 @@ describe('the verdict', () => {
   });
 });
 
+describe('the backups of a cluster that has started empty', () => {
+  const unaccepted = GENERATION_TWO;
+  const runsWith = (fields: Partial<BackupRun>): BackupRun[] => [
+    run('08:00'),
+    ...['09:00', '10:00', '11:00'].map((clock) => run(clock, fields)),
+  ];
+  const NOT_MET = { verdict: 'not-met', gaps: [{ from: at('08:00'), ongoing: true, causes: ['unaccepted'], failedRuns: 0 }] };
+
+  async function catalogOf(emptyClocks: readonly string[], { isAccepted = false, hasFirst = true } = {}) {
+    const store = memoryStore('disk');
+    if (hasFirst) seedBackup([store], { id: idAt(at('08:00')), time: at('08:00') });
+    for (const clock of emptyClocks) seedBackup([store], { id: idAt(at(clock)), time: at(clock), lineage: unaccepted, empty: true });
+    if (isAccepted) seedAcceptance([store]);
+    const { backups, generations, facts } = await readCatalog([store], 'prod', { signal: new AbortController().signal });
+    return { backups, generations, facts };
+  }
+
+  test('meet no goal, also after retention has removed them', async () => {
+    expect(report(runsWith({ unaccepted }), '11:30', await catalogOf(['11:00']))).toMatchObject(NOT_MET);
+    expect(report(runsWith({ unaccepted }), '11:30', await catalogOf([]))).toMatchObject(NOT_MET);
+  });
+
+  test('meet no goal if the entries of an earlier release, or no entries, stand for them', async () => {
+    const catalog = await catalogOf(['09:00', '10:00', '11:00']);
+    expect(report(runsWith({}), '11:30', catalog)).toMatchObject(NOT_MET);
+    expect(report([run('08:00')], '11:30', { ...catalog, givenMaxAgeMs: LIMIT_MS }).verdict).not.toBe('met');
+  });
+
+  test('count once it is accepted', async () => {
+    expect(report(runsWith({ unaccepted }), '11:30', await catalogOf(['11:00'], { isAccepted: true })).verdict).toBe('met');
+  });
+
+  test('do not count because a later generation has replaced it', async () => {
+    const catalog = await catalogOf(['11:00'], { hasFirst: false });
+    const generations = catalog.generations.map((each) => ({ ...each, state: 'ended' as const }));
+    expect(report(runsWith({ unaccepted }), '11:30', { ...catalog, generations })).toMatchObject(NOT_MET);
+  });
+});
+
 test('a gap after a clean stop of the daemon names that cause, and its slots are missed', () => {
   const stop = { kind: 'stop', id: idAt(at('10:20')), time: at('10:20'), host: 'cp1' } as const;
   expect(report([run('10:00'), stop], '13:30').gaps).toMatchObject([{ causes: ['stopped'], missedSlots: 2 }]);
@@ -295,6 +335,12 @@ describe('a copy', () => {
     const { verdict, stores } = report([...runs, copyOf('12:00', '12:10'), copyOf('11:00', '12:11')], '12:50');
     expect([verdict, stores[1]]).toMatchObject(['met', { backups: 3, longest: { to: at('12:10'), ongoing: false } }]);
     expect(report(runs, '12:50')).toMatchObject({ verdict: 'not-met', longest: { store: 's3', ongoing: true } });
+  });
+
+  test('of a backup with a shortfall ends no time without a backup', () => {
+    const short = run('12:00', { ...WITHOUT_S3, shortfalls: ['not-signed'] });
+    const { stores } = report([...runs.slice(0, 2), short, copyOf('12:00', '12:10')], '12:50');
+    expect(stores[1]?.longest).toMatchObject({ from: at('10:00'), ongoing: true });
   });
 
   test('of an older backup ends no time without a backup', () => {

@@ -110,7 +110,7 @@ function configuredScheduleOf(settings: ClusterConfig | undefined): SlotRules['c
   return isGiven ? (runScheduleOf(settings.backup.schedule) ?? 'off') : undefined;
 }
 
-type Stored = Pick<Catalog, 'cluster' | 'backups' | 'drills' | 'facts' | 'everyRestore' | 'unreachable'>;
+type Stored = Pick<Catalog, 'cluster' | 'backups' | 'drills' | 'generations' | 'facts' | 'everyRestore' | 'unreachable'>;
 export type ReportRules = SlotRules & GapRules & Pick<ReportRequest, 'isSinceDefault'> & { readonly nowMs: number };
 
 /** Pure. */

@@ -36,6 +36,8 @@ export interface BackupRun extends Entry {
   readonly code?: string | undefined;
   /** The codes of the warnings that keep a stored backup from being a success. */
   readonly shortfalls?: readonly string[] | undefined;
+  /** The generation of the backup, if nobody had accepted it. */
+  readonly unaccepted?: string | undefined;
   readonly proved?: true | undefined;
 }
 

@@ -1,6 +1,7 @@
 /** Builds the manifest of a new backup and the result of the job. */
 import type { ArchiveSummary } from '../../archive/archive-writer.ts';
-import type { Backup } from '../../catalog/types.ts';
+import { mismatchOf } from '../../catalog/generations/mismatch.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Candidate } from '../../etcd/types.ts';
 import { MANIFEST_SCHEMA, type Manifest } from '../../format/types.ts';
@@ -36,6 +37,8 @@ export interface BackupResult extends Omit<BackupVerdict, 'warnings'> {
   readonly takenBy?: string;
   /** `accepted`: a restore announced the new generation, or the caller accepted it. */
   readonly newGeneration?: { readonly lineage: string; readonly reason: string; readonly accepted: boolean };
+  /** Set for each backup of a generation, until somebody accepts it. */
+  readonly unaccepted?: { readonly lineage: string; readonly message: string; readonly remedy: string };
 }
 
 type ProofFields = Pick<Manifest, 'proof' | 'unproved' | 'disagreement'>;
@@ -156,6 +159,15 @@ export function resultOfConcurrentBackup(
 ): BackupResult {
   const stored = stores.map((store) => ({ store, outcome: 'stored' }) as const);
   return { ...baseResultOf(manifest, stored, Math.max(0, nowMs - timeMs)), takenBy };
+}
+
+/** @param catalog includes the backup of the result */
+export function withAcceptance(result: BackupResult, catalog: Catalog): BackupResult {
+  const lineage = catalog.backups.find(({ id }) => id === result.id)?.generationId;
+  const generation = catalog.generations.find(({ id }) => id === lineage);
+  const mismatch = generation && mismatchOf(catalog, generation);
+  if (generation === undefined || mismatch === undefined) return result;
+  return { ...result, unaccepted: { lineage: generation.id, message: mismatch.message, remedy: mismatch.remedy } };
 }
 
 function baseResultOf(manifest: Manifest, stores: readonly StoreResult[], durationMs: number): BackupResult {

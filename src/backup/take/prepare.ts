@@ -1,5 +1,4 @@
 /** The steps before a snapshot: the lock, the listing of the stores, the recipients and the signing key. */
-import { withNewBackup } from '../../catalog/assemble.ts';
 import { openGate } from '../../catalog/encryption-gate.ts';
 import { detectGeneration } from '../../catalog/generations/continuity.ts';
 import { backupsOfCluster } from '../../catalog/generations/owner.ts';
@@ -100,22 +99,17 @@ export function warnIfSuperseded(run: BackupRun, catalog: Catalog, view: Cluster
 }
 
 /**
- * Adds the new backup to the earlier listing. Retention may use that, because this verified backup justifies each removal.
+ * Returns the earlier listing with the new backup. Retention may use that, because this verified backup justifies each removal.
  * @returns undefined if the backup or the listing has a flaw, so that retention lists the stores again
  */
-export function catalogForRetention(
-  { catalog }: SnapshotRun,
-  { manifest, signer, snapshot }: UnpublishedBackup,
-  { result, facts }: PublishedBackup,
-): Catalog | undefined {
+export function catalogForRetention({ signer, snapshot }: UnpublishedBackup, { result, catalog }: PublishedBackup): Catalog | undefined {
   const isSigned = signer !== undefined;
   const isTrusted = isSigned || catalog.trust === undefined;
   const hasAllStores = result.outcome === 'complete' && catalog.unreachable.length === 0;
   const isDamaged = 'failure' in snapshot.streamed.attempt.scanResult;
   const lacksFiles = result.warnings.some(({ code }) => code === 'files-missing');
   const isIntact = !isDamaged && !lacksFiles && result.suspect === undefined;
-  if (!isTrusted || !hasAllStores || !isIntact) return undefined;
-  return withNewBackup(catalog, manifest, facts, isSigned);
+  return isTrusted && hasAllStores && isIntact ? catalog : undefined;
 }
 
 // Passes a backup through the gate: it gets its recipients, or is stored plain where that is allowed, or is refused.

@@ -1,11 +1,13 @@
 /** Builds the manifest of a checked snapshot, and makes the backup visible in the stores. */
 import { hostname } from 'node:os';
 import { randomBytes } from 'node:crypto';
+import { withNewBackup } from '../../catalog/assemble.ts';
 import { newestFor } from '../../catalog/choice.ts';
 import { isFaulty } from '../../catalog/copies.ts';
 import type { NewFact } from '../../catalog/generations/facts.ts';
 import { factsOfBackup } from '../../catalog/generations/assignment.ts';
 import { writeGenerationFact } from '../../catalog/facts.ts';
+import type { Catalog } from '../../catalog/types.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Signer } from '../../format/signatures.ts';
 import type { Manifest } from '../../format/types.ts';
@@ -15,7 +17,7 @@ import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import { command } from '../../util/quote.ts';
 import { toolName } from '../../version.ts';
 import type { BackupFiles } from '../files/files.ts';
-import { type BackupResult, type CheckedSnapshot, composeManifest, resultOf } from './manifest.ts';
+import { type BackupResult, type CheckedSnapshot, composeManifest, resultOf, withAcceptance } from './manifest.ts';
 import { publishEach, type StoreResult } from './uploads.ts';
 import { uploadToRecovered } from './destinations.ts';
 import { recordSlot } from './already-taken.ts';
@@ -37,8 +39,8 @@ export interface UnpublishedBackup {
 
 export interface PublishedBackup {
   readonly result: BackupResult;
-  /** The facts about generations that were stored with the backup. */
-  readonly facts: readonly DatedFact[];
+  /** The earlier listing with this backup and its facts, as if every store had them. */
+  readonly catalog: Catalog;
 }
 
 type DatedFact = NewFact & { readonly time: string };
@@ -111,7 +113,8 @@ export async function publishBackup(run: SnapshotRun, backup: UnpublishedBackup,
   const { id, revision, outcome, storedBytes, durationMs, encrypted } = result;
   const provedBy = manifest.proof?.members;
   run.context.logger.info({ id, revision, outcome, storedBytes, durationMs, provedBy, encrypted, signed }, LOG_MESSAGES.backupPublished);
-  return { result, facts };
+  const catalog = withNewBackup(run.catalog, manifest, facts, signed);
+  return { result: withAcceptance(result, catalog), catalog };
 }
 
 async function publishOnStores(

@@ -31,7 +31,7 @@ import { retryAfterSpoolFailure } from './destinations.ts';
 import { chooseGeneration } from './generation.ts';
 import { lackedQuorum, lagWarning, SideChoice } from './history.ts';
 import { startReadingHostFiles } from './host-files.ts';
-import { skippedResult } from './manifest.ts';
+import { skippedResult, withAcceptance } from './manifest.ts';
 import {
   catalogForRetention,
   listStores,
@@ -102,7 +102,7 @@ async function backUpIfNeeded(
   if (await isSlotServed(run, catalog, view)) return { result: skippedResult(cluster.name, run.warnings) };
   const gated = await passGate(run, catalog, view);
   const reused = reuseConcurrentBackup(gated, assignment, initialView);
-  if (reused !== undefined) return { result: reused, catalog };
+  if (reused !== undefined) return { result: withAcceptance(reused, catalog), catalog };
 
   await advise(run, 'leftovers', async (limited) => run.hooks.afterListing?.(catalog, limited));
   const signal = AbortSignal.any([context.signal, lock.signal]);
@@ -140,7 +140,7 @@ async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<
     run.hooks.onPublished?.(published.result);
 
     await buildKeyIndex(run, manifest, streamed.attempt, published.result.stores);
-    const catalog = space.mayHaveRemovedBackups ? undefined : catalogForRetention(run, backup, published);
+    const catalog = space.mayHaveRemovedBackups ? undefined : catalogForRetention(backup, published);
     return { result: published.result, catalog };
   } finally {
     checks.proof.close();

@@ -2,7 +2,7 @@
 import { capitalize } from '../../util/words.ts';
 import { clusterText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
-import { newestAcceptedBackup } from '../choice.ts';
+import { acceptedBackups, newestAcceptedBackup } from '../choice.ts';
 import type { Backup, Catalog } from '../types.ts';
 import {
   type DataLoss,
@@ -13,6 +13,8 @@ import {
   howToResolveEmptied,
   isEmptyAfterData,
 } from './emptied.ts';
+import { factsOfKind } from './facts.ts';
+import { confirmedIdsOf } from './states.ts';
 import type { Generation } from './types.ts';
 
 export interface Mismatch {
@@ -73,6 +75,23 @@ export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch |
     message: 'the endpoints belong to a different cluster than the earlier backups, or its history was rolled back',
     remedy: `${first}${wayBack}Give a copy of the cluster a name of its own, with --cluster. If the change is intended, run \`etcd-warden accept-cluster\``,
   };
+}
+
+/** Returns the backups of clusters that nobody has accepted. An emptied one stays among them after the restore that follows it. */
+export function unacceptedBackupsOf(catalog: Pick<Catalog, 'backups' | 'generations'>): Backup[] {
+  const accepted = new Set(acceptedBackups(catalog));
+  return catalog.backups.filter((backup) => !accepted.has(backup) || backup.emptiedAfter !== undefined);
+}
+
+/**
+ * Whether a generation that started unaccepted has been accepted since. One that has ended needs an acceptance of its own:
+ * it also looks confirmed once retention has removed all backups before it.
+ */
+export function wasAcceptedLater(catalog: Pick<Catalog, 'backups' | 'generations' | 'facts'>, generationId: string): boolean {
+  const { backups, generations, facts } = catalog;
+  if (factsOfKind(facts, 'acceptance').some((fact) => fact.generationId === generationId)) return true;
+  const isActive = generations.some(({ id, state }) => id === generationId && state === 'active');
+  return isActive && confirmedIdsOf(backups, facts).has(generationId);
 }
 
 export function emptiedMismatchOf(loss: DataLoss): Mismatch {

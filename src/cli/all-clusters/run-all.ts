@@ -3,6 +3,7 @@ import { workOnEach } from '../../all-clusters/pace.ts';
 import { type Coverage, planClusters, type PlannedCluster } from '../../all-clusters/plan.ts';
 import { type ClusterState, worstExitCode, worstFirst } from '../../all-clusters/ranking.ts';
 import { asError, ERRORS } from '../../errors.ts';
+import { HeartbeatRound } from '../../notify/heartbeat-round.ts';
 import type { CommandResult } from '../command.ts';
 import { callOf, type CommandConfig } from '../lifecycle/configure.ts';
 import { causeOf, invoke } from '../lifecycle/invoke.ts';
@@ -39,9 +40,13 @@ export async function runOnAllClusters(run: WholeRun, coverage: Coverage, onRefu
     if (awaited === undefined) return;
     reporter.progress.update({ step: 'ask', message: `querying cluster ${awaited}, ${exitCodes.length + 1} of ${clusters.length}` });
   };
+  const heartbeats = new HeartbeatRound(
+    clusters.flatMap(({ name, notRun }) => (notRun === undefined ? config.loaded.config.clusters[name]! : [])),
+  );
+  const shared = { ...run, config: { ...config, heartbeats } };
   const work = (cluster: PlannedCluster): Promise<ClusterOutcome> => {
     view.begin?.(cluster.name);
-    return runOnCluster(run, cluster, { err: (text) => view.note(cluster.name, text), showsProgress });
+    return runOnCluster(shared, cluster, { err: (text) => view.note(cluster.name, text), showsProgress });
   };
 
   reportProgress();

@@ -1,24 +1,32 @@
-/** The line of a cluster in an overview is never better than what the command prints for that cluster alone. */
+/** A summary is never better than its details: the line of an overview, an exit code, the heartbeat, and the verdict of `report`. */
 import { expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
-import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
+import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
+import { sampleRun } from '../../../test/support/backups/runs.ts';
+import { backupResult, clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
 import { observationOf, planOf } from '../../../test/support/maintenance/plans.ts';
 import { type Random, seeded } from '../../../test/support/random.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { temporaryDirectory } from '../../../test/support/watchdog.ts';
+import type { BackupResult } from '../../backup/backup.ts';
+import { exitCodeOfBackup, isSuccess, recordedOutcomeOf } from '../../backup/shortcomings.ts';
 import { readCatalog } from '../../catalog/load.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
+import { exitCodeOf, JobResults, partsOf } from '../../daemon/once/parts.ts';
 import { assessCluster, faultOf } from '../../doctor/assessment/assess.ts';
 import { gatherBackupFacts } from '../../doctor/backups/gather.ts';
 import { reportOf, worst } from '../../doctor/report.ts';
 import { CHECKS, type Finding, type Verdict } from '../../doctor/types.ts';
 import { WardenError } from '../../errors.ts';
+import { BACKUP_WARNINGS } from '../../format/backup-warnings.ts';
+import { reportOf as runReportOf } from '../../runs/report.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { HOUR_MS } from '../../util/units.ts';
 import { doctorRunText, doctorSummaryOf } from '../doctor/text.ts';
+import { backupText } from '../commands/backups/backup.ts';
 import { listSummaryOf } from '../commands/backups/list.ts';
 import { BACKUP_COLUMNS, catalogNotes } from '../output/backups.ts';
 import { table } from '../output/table.ts';
@@ -55,8 +63,11 @@ async function expectHonest(sample: (random: Random) => Promise<[summary: Verdic
 
 async function randomCatalog(random: Random): Promise<Catalog> {
   const [disk, s3] = [memoryStore('disk'), memoryStore('s3')];
-  const time = new Date(NOW - (rarely(random) ? 30 : 1) * HOUR_MS).toISOString();
+  const isOld = rarely(random);
+  const time = new Date(NOW - (isOld ? 30 : 1) * HOUR_MS).toISOString();
   const { id } = seedBackup(rarely(random) ? [disk] : [disk, s3], { time, stores: ['disk', 's3'] });
+  if (!isOld && rarely(random))
+    seedBackup([disk, s3], { time: new Date(NOW).toISOString(), lineage: GENERATION_TWO, empty: true, stores: ['disk', 's3'] });
   if (rarely(random)) seedCheck([disk, s3], { id, kind: 'verify', store: 'disk', level: 'stored', outcome: 'failed', time });
   if (rarely(random)) s3.fail('list', new WardenError(random.below(2) === 0 ? 'store-slow' : 'store-unavailable', 'away'));
   return readCatalog([disk, s3], 'prod', { signal });
@@ -115,6 +126,9 @@ test('status', async () => {
       warn: /<yellow>|NONE IS ACTIVE|IS STOPPED|is stuck/,
       unknown: /(?:daemon|maintenance): unknown|be listed|[1-9] incomplete/,
     };
+    const screen = render(statusText(report), Infinity, undefined, (color, painted) => `<${color}>${painted}`);
+    if (screen.includes('<red>')) expect(report.faults, screen).not.toEqual([]);
+    if (screen.includes('<green>protected')) expect(report.faults, screen).toEqual([]);
     return [statusSummaryOf(report).state, shownIn(statusText(report), patterns)];
   });
 });
@@ -141,9 +155,53 @@ test('list', async () => {
     const notes = catalogNotes(catalog);
     const unreachable = catalog.unreachable.map(({ store }) => store);
     const rows = catalog.backups.map((backup) => ({ backup, generation: undefined, retention: '', nowMs: NOW, unreachable }));
-    const details = shownIn([table(BACKUP_COLUMNS, rows), notes], { bad: / 1d/, warn: /partial|damaged|be listed/ });
+    const details = shownIn([table(BACKUP_COLUMNS, rows), notes], { bad: / 1d/, warn: /partial|damaged|be listed|accept-cluster/ });
     return [listSummaryOf({ catalog, settings, notes, absence: undefined, nowMs: NOW }).state, details];
   });
+});
+
+function randomBackup(random: Random): BackupResult {
+  const codes = Object.keys(BACKUP_WARNINGS);
+  const isPartial = rarely(random);
+  return backupResult({
+    outcome: isPartial ? 'partial' : 'complete',
+    stores: [
+      { store: 'disk', outcome: 'stored' },
+      { store: 's3', outcome: isPartial ? 'failed' : 'stored' },
+    ],
+    warnings: [{ code: codes[random.below(codes.length)]!, message: 'text' }],
+    ...(rarely(random) && { suspect: 'the hashes differ' }),
+    ...(rarely(random) && { unaccepted: { lineage: GENERATION_TWO, message: 'text', remedy: 'text' } }),
+  });
+}
+
+/** Returns the verdict on six hourly runs with this result. */
+function verdictOfRuns(result: BackupResult): string {
+  const { backup: _id, ...outcome } = recordedOutcomeOf(result);
+  const runs = [6, 5, 4, 3, 2, 1].map((hours) => sampleRun(new Date(NOW - hours * HOUR_MS).toISOString(), outcome));
+  const catalog = { cluster: 'prod', backups: [], drills: [], generations: [], facts: [], unreachable: [] };
+  const period = { sinceMs: 0, isSinceDefault: true, untilMs: NOW, nowMs: NOW };
+  const limits = { configured: undefined, givenMaxAgeMs: undefined, defaultMaxAgeMs: undefined };
+  return runReportOf(catalog, { runs, anomalies: [], unreachable: [] }, { ...period, ...limits }).verdict;
+}
+
+test('the heartbeat, the report and the exit codes of a backup are good exactly if its text is', async () => {
+  const seen = new Set<boolean>();
+  for (let seed = 0; seed < 150; seed += 1) {
+    const result = randomBackup(seeded(seed));
+    const isGood = !/PARTIAL|FAILED|SUSPECT|NOT ACCEPTED|FALLS SHORT|NOT AS CONFIGURED/.test(render(backupText(result), Infinity));
+    const jobs = new JobResults();
+    await jobs.collect('backup', Promise.resolve(result));
+    const summaries = {
+      heartbeat: isSuccess(result),
+      report: verdictOfRuns(result) === 'met',
+      backup: exitCodeOfBackup(result, undefined) === 0,
+      once: exitCodeOf(partsOf(cluster, jobs, {})) === 0,
+    };
+    expect(summaries, `seed ${seed}`).toEqual({ heartbeat: isGood, report: isGood, backup: isGood, once: isGood });
+    seen.add(isGood);
+  }
+  expect(seen.size).toBe(2);
 });
 
 const servedAgo = (hours: number) => ({ elected: undefined, lock: undefined, error: undefined, lastServedMs: NOW - hours * HOUR_MS });

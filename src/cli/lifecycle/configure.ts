@@ -13,6 +13,7 @@ import { actsOnFlag, SCOPED_OPTIONS } from '../../config/options/flags.ts';
 import { asError, refused, usageError } from '../../errors.ts';
 import { loadProtectedConfig } from '../../installed/inherit-protection.ts';
 import { choosePreference } from '../../installed/preferred-access.ts';
+import type { HeartbeatRound } from '../../notify/heartbeat-round.ts';
 import { camelCase, plural } from '../../util/words.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
 import { flagOf } from '../command.ts';
@@ -27,6 +28,8 @@ export interface CommandConfig {
   readonly options: Options;
   /** Loads the configuration again with its stores, so that a command that works without them can look for a recovery. */
   readonly loadWithStores: () => LoadedConfig | undefined;
+  /** Set if the command covers several clusters. */
+  readonly heartbeats?: HeartbeatRound;
 }
 
 /**

@@ -46,6 +46,7 @@ function invocationOf(request: CommandRequest, config: CommandConfig, reporter: 
     options: config.options,
     loaded: config.loaded,
     loadWithStores: config.loadWithStores,
+    heartbeats: config.heartbeats,
     output: reporter.commandOutput(),
     json: request.json,
     commands: COMMANDS,

@@ -4,6 +4,7 @@ import { ERRORS, usageError } from '../../errors.ts';
 import { timeOfId } from '../../format/ids.ts';
 import type { Doubt, Gap, Interval, StoreGaps } from '../../runs/gaps.ts';
 import { buildReport, type EarlierCheck, type Restore, type RunReport, type SlotCounts } from '../../runs/report.ts';
+import { isFlaw } from '../../runs/success.ts';
 import { count, plural } from '../../util/words.ts';
 import { formatDurationShort, parsePeriod, readingsOfPeriod } from '../../util/units.ts';
 import type { CommandResult, Invocation } from '../command.ts';
@@ -67,6 +68,8 @@ const CAUSES: Readonly<Record<string, string>> = {
   paused: 'the daemon stood by, or its schedule was off',
   stopped: 'the daemon was stopped',
   suspect: 'a suspect backup does not count',
+  unaccepted: 'a backup of a cluster that nobody has accepted does not count',
+  shortfall: 'a backup with a shortfall does not count',
 };
 
 const DOUBTS: Readonly<Record<Doubt, string>> = {
@@ -102,6 +105,7 @@ function headlineOf(report: RunReport): string {
   const parts = [
     `longest time without a backup ${time}, backup.maxAge ${limit}`,
     recordSince === since && `since the first run at ${timeText(since)}`,
+    ...longest.causes.filter(isFlaw).map((flaw) => CAUSES[flaw]),
     faults.join(', '),
     ...doubts.map((doubt) => DOUBTS[doubt]),
   ];

@@ -278,7 +278,7 @@ export const CLUSTER_OPTIONS = [
     protects: false,
     validate: validateUrl,
     use: 'daemon',
-    doc: 'URL to request (GET) after each complete backup, unless it is suspect or its member had no quorum. A service such as healthchecks.io or Uptime Kuma alerts you if the requests stop. Use a separate URL for each cluster.',
+    doc: 'URL to request (GET) after each complete backup, unless it is suspect, has a shortfall, or is of a cluster that nobody has accepted. A service such as healthchecks.io or Uptime Kuma alerts you if the requests stop. Use a separate URL for each cluster.',
     flag: 'heartbeat-url',
   },
   {

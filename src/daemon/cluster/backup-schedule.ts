@@ -184,11 +184,10 @@ export class BackupSchedule {
     return { joined: false, job };
   }
 
-  /** Like `backupNow`, but waits for the backup and its heartbeat. */
+  /** Like `backupNow`, but waits for the backup. */
   async runNow(): Promise<void> {
     this.backupNow();
     await this.#active?.error;
-    await this.#heartbeat;
   }
 
   /** The slot in progress keeps its retries, because the successor may fail too, or find the slot too old. */
@@ -491,7 +490,12 @@ export class BackupSchedule {
   async #sendHeartbeat(): Promise<void> {
     const { heartbeatUrl } = this.#config.backup;
     if (heartbeatUrl === undefined) return;
-    const { logger, metrics } = this.#context;
+    const { failingHeartbeatPeers, logger, metrics } = this.#context;
+    const failing = failingHeartbeatPeers?.() ?? [];
+    if (failing.length > 0) {
+      logger.warn({ failing }, 'no heartbeat is sent, because another cluster with this URL has failed, or is overdue');
+      return;
+    }
     const error = await sendHeartbeat(heartbeatUrl, this.#heartbeatTimeout.signal);
     metrics.add('etcd_warden_messages_total', { receiver: 'heartbeat', outcome: error === undefined ? 'ok' : 'failed' });
     if (error !== undefined) logger.warn({ error }, 'the heartbeat after the backup failed');

@@ -17,6 +17,8 @@ export interface ClusterContext {
   readonly random: () => number;
   /** Makes the scheduler call `tick` now. */
   readonly wake: () => void;
+  /** Returns the other clusters with this cluster's heartbeat URL that have failed, or are overdue. */
+  readonly failingHeartbeatPeers?: () => readonly string[];
   /** Aborted when the daemon stops or the cluster is removed. No new work may start after that. */
   readonly stopping: AbortSignal;
 }

@@ -15,10 +15,10 @@ function refusedBy(rule: string, { noSpace = false } = {}): object {
   return { outcome: 'refused', actions: [], plan: { noSpace, refusals: [{ rule, message: 'no' }] } };
 }
 
-async function partsAfter(ended: Ended, unaccepted?: { lineage: string; clusterId: string }): Promise<Part[]> {
+async function partsAfter(ended: Ended): Promise<Part[]> {
   const jobs = new JobResults();
   for (const [kind, result] of Object.entries({ backup: complete, ...ended })) await jobs.collect(kind as JobKind, Promise.resolve(result));
-  return partsOf(cluster, jobs, { unaccepted });
+  return partsOf(cluster, jobs, {});
 }
 
 test.each<[string, number, Ended]>([
@@ -45,7 +45,7 @@ test.each<[string, number, Ended]>([
 });
 
 test('a backup of another history fails the run until an operator accepts it', async () => {
-  expect(exitCodeOf(await partsAfter({}, { lineage: 'other', clusterId: '1' }))).toBe(14);
+  expect(exitCodeOf(await partsAfter({ backup: { ...complete, unaccepted: { lineage: 'other', message: '', remedy: '' } } }))).toBe(14);
 });
 
 test('the failed backup of one cluster outranks the failed maintenance of another', async () => {

@@ -1,5 +1,5 @@
 /** Derives from the jobs of a single run which of its parts succeeded, and its exit code. */
-import { backupShortcomingsOf, pruneShortcomingsOf } from '../../backup/shortcomings.ts';
+import { backupShortcomingsOf, pruneShortcomingsOf, unacceptedTextsOf } from '../../backup/shortcomings.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, type ErrorCode, errorDetails, ERRORS, explained } from '../../errors.ts';
 import { caveatTexts } from '../../maintenance/observe/caveats.ts';
@@ -51,7 +51,7 @@ type Verdict =
 export type Part = { readonly part: PartName } & Verdict;
 export type FailedPart = Extract<Part, { readonly code: ErrorCode }>;
 
-type StoredHistory = Pick<StoredBackups, 'unaccepted'> & Partial<Pick<StoredBackups, 'inventory'>>;
+type StoredHistory = Partial<Pick<StoredBackups, 'inventory'>>;
 
 const OFF: Verdict = { outcome: 'off', messages: [] };
 const NOTHING: Verdict = { outcome: 'nothing', messages: [] };
@@ -81,31 +81,22 @@ export function exitCodeOf(parts: readonly Part[]): number {
   return first === undefined ? 0 : ERRORS[first.code].exit;
 }
 
-function evaluateBackup(jobs: JobResults, { unaccepted, inventory }: StoredHistory): Verdict {
+function evaluateBackup(jobs: JobResults, { inventory }: StoredHistory): Verdict {
   const backup = jobs.last('backup');
   if (backup === undefined) return failed('interrupted', ['the backup did not start']);
   if (backup instanceof Error) return failed(errorDetails(backup).code, [explained(backup)]);
 
   // A store that failed during the backup may have received a copy since.
-  const { id, suspect, revision, storedBytes } = backup;
+  const { id, suspect, warnings, revision, storedBytes } = backup;
   const copies = jobs.results('copy').flat();
   const copiedTo = new Set(copies.filter((copy) => copy.id === id && copy.outcome !== 'failed').map(({ to }) => to));
   const stores = backup.stores.filter(({ store }) => !copiedTo.has(store));
-  const shortcomings = backupShortcomingsOf({ ...backup, stores });
+  const shortcomings = backupShortcomingsOf({ id, stores, warnings, ...(suspect !== undefined && { suspect }) });
 
   if (suspect !== undefined) return failed('verification-failed', shortcomings);
-  const mismatch = inventory?.mismatch;
-  if (mismatch !== undefined)
-    return failed('refused', [
-      `${mismatch.message}. ${mismatch.remedy}`,
-      `backup ${id} was stored apart from the earlier ones`,
-      ...shortcomings,
-    ]);
-  // The stores could not be listed after the backup.
-  if (unaccepted !== undefined) {
-    const reason = `backup ${id} was stored, but the endpoints belong to a different cluster than the earlier backups, or its history was rolled back; \`etcd-warden doctor\` shows how to go back. If the change is intended, run \`etcd-warden accept-cluster\``;
-    return failed('refused', [reason, ...shortcomings]);
-  }
+  // The listing after the backup has the newer facts, but may have failed.
+  const mismatch = inventory?.mismatch ?? backup.unaccepted;
+  if (mismatch !== undefined) return failed('refused', [...unacceptedTextsOf(id, mismatch), ...shortcomings]);
   if (shortcomings.length > 0) return failed('partial', shortcomings);
   const names = backup.stores.map(({ store }) => store).join(', ');
   return done([`${id} at revision ${revision}, ${formatBytes(storedBytes)} on ${names}`]);

@@ -11,6 +11,7 @@ import type { Finding } from '../../doctor/types.ts';
 import { type ErrorCode, errorDetails } from '../../errors.ts';
 import type { Notice } from '../../maintenance/planner/types.ts';
 import { detectHost, senderOf, withHost } from '../../notify/sent-notice.ts';
+import { HeartbeatRound } from '../../notify/heartbeat-round.ts';
 import { RETRY_WINDOW_MS } from '../../notify/post.ts';
 import type { Condition, IsUnchecked } from '../../notify/types.ts';
 import { clusterOf } from '../../store/stores.ts';
@@ -109,13 +110,31 @@ async function runJobs(
   };
   signal.addEventListener('abort', stop);
   try {
-    const finished = await Promise.all(runs.map((run) => runCluster(run, { ...services, queue }, context)));
+    const heartbeats = new HeartbeatRound(clusters);
+    const finished = await Promise.all(
+      runs.map(async (run) => {
+        const report = await runCluster(run, { ...services, queue }, context);
+        await pingIfBackedUp(report, heartbeats, context);
+        return report;
+      }),
+    );
     return { finished, stuck: hanging.abandonedJobs.known };
   } finally {
     signal.removeEventListener('abort', stop);
     hanging.disks.close();
     await queue.close();
   }
+}
+
+async function pingIfBackedUp(
+  { cluster, parts }: ClusterReport,
+  heartbeats: HeartbeatRound,
+  { logger, signal }: JobContext,
+): Promise<void> {
+  const isBackedUp = parts.some(({ part, outcome }) => part === 'backup' && outcome === 'done');
+  if (!isBackedUp || signal.aborted) return;
+  const error = await heartbeats.reportSuccess(cluster, signal);
+  if (error !== undefined) logger.warn({ cluster: cluster.name, error }, 'the heartbeat after the backup failed');
 }
 
 /** Executes jobs as the daemon does, and adds their results to the run of their cluster. */
@@ -194,11 +213,15 @@ async function runCluster(
   };
 }
 
-/** Drills and the change log need the daemon, so they are never overdue here. The jobs still get the full configuration. */
+/**
+ * Drills and the change log need the daemon, so they are never overdue here. The run sends the heartbeat itself, at its end.
+ * The jobs still get the full configuration.
+ */
 function withoutDaemonWork(cluster: ClusterConfig): ClusterConfig {
-  const { drill, changes } = cluster;
+  const { backup, drill, changes } = cluster;
   return {
     ...cluster,
+    backup: { ...backup, heartbeatUrl: undefined },
     drill: { ...drill, schedule: { ...drill.schedule, cron: undefined } },
     changes: { ...changes, keepMs: undefined },
   };

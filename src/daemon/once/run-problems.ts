@@ -98,5 +98,5 @@ function findingsOfBackup(backup: BackupResult | Error | undefined): string[] {
   if (backup instanceof OtherClusterError) return ['generation-unaccepted'];
   if (backup === undefined || backup instanceof Error) return [];
   const warnings = storeWarningsOf(backup).map(({ code }) => code);
-  return backup.newGeneration?.accepted === false ? [...warnings, 'generation-unaccepted'] : warnings;
+  return backup.unaccepted === undefined ? warnings : [...warnings, 'generation-unaccepted'];
 }

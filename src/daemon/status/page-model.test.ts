@@ -52,6 +52,8 @@ describe('the status page model', () => {
     const flaws: [Partial<ClusterStatus>, Verdict][] = [
       [{}, 'ok'],
       [{ doctorRun }, 'bad'],
+      [{ unaccepted: { lineage: 'L', clusterId: '1' } }, 'bad'],
+      [{ lastShortfall: { id: 'z', reasons: ['not signed'] } }, 'bad'],
       [{ doctorRun: unchecked }, 'unknown'],
       [{ inventory: undefined, newest: undefined, newestComplete: undefined }, 'unknown'],
       [storeOf({ missing: 3 }), 'warn'],

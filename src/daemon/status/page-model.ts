@@ -62,7 +62,10 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
     ...(listing ? { listing } : {}),
     ...(backupsOff ? { backupsOff } : {}),
     protection,
-    verdict: protection === 'exposed' ? 'bad' : worst([...verdicts, ...doctorVerdicts, hasFaultyCopies ? 'warn' : 'ok', isRead ? 'ok' : 'unknown']),
+    verdict:
+      protection === 'exposed'
+        ? 'bad'
+        : worst([...verdicts, ...doctorVerdicts, hasFaultyCopies ? 'warn' : 'ok', isRead ? 'ok' : 'unknown']),
     sinceMs: status.protectionSinceMs,
     findings,
     doctorRunMs: doctorRun?.atMs,

@@ -148,7 +148,10 @@ test('a shortfall fails `status` until the next backup, and leaves the daemon re
 test('a missing disk only limits the protection while another store has a recent backup', async () => {
   const withoutDisk = (inventory: BackupInventory): BackupInventory => ({
     ...inventory,
-    stores: [...inventory.stores, { store: 'disk', missing: 0, newestVerifiedMs: undefined, error: { code: 'store-missing', message: '' } }],
+    stores: [
+      ...inventory.stores,
+      { store: 'disk', missing: 0, newestVerifiedMs: undefined, error: { code: 'store-missing', message: '' } },
+    ],
   });
   expect(assess(withoutDisk(await listStores({ bucket: 5 })), ACTIVE)).toMatchObject({ isReady: false, protection: 'limited' });
   expect(assess(withoutDisk(await listStores({ bucket: 2 })), ACTIVE)).toMatchObject(EXPOSED);

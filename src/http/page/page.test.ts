@@ -105,7 +105,8 @@ describe('on a non-loopback address', () => {
 
   /** Replaces every string with a searchable marker. Codes and other enum values are kept. */
   function marked(value: unknown, path = ''): unknown {
-    if (typeof value === 'string') return /\.(code|verdict|protection|role|drill)$/.test(path) ? value : `SECRET${path.replaceAll(/\W/g, '-')}`;
+    if (typeof value === 'string')
+      return /\.(code|verdict|protection|role|drill)$/.test(path) ? value : `SECRET${path.replaceAll(/\W/g, '-')}`;
     if (Array.isArray(value)) return value.map((inner, index) => marked(inner, `${path}.${index}`));
     if (typeof value !== 'object' || value === null) return value;
     return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, marked(inner, `${path}.${key}`)]));

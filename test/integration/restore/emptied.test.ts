@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
@@ -25,9 +26,19 @@ test.each(variants([1], [40]))(
     await before.stop();
 
     const emptied = await start('emptied');
-    const failed = await runWarden(['run', '--once', ...target(emptied), '--keep-last', '1']);
+    const monitor = await startReceiver();
+    onTestFinished(() => monitor.close());
+    const env = { ETCD_WARDEN_HEARTBEAT_URL: monitor.url };
+    const failed = await runWarden(['run', '--once', ...target(emptied), '--keep-last', '1'], { env });
     expect(failed.code).toBe(14);
     expect(failed.stdout.replaceAll(/\s+/g, ' ')).toMatch(new RegExp(`DATA OF THE CLUSTER IS GONE.*recover ${good}.*accept-cluster`));
+    expect(await runWarden(['backup', ...target(emptied)], { env })).toMatchObject({
+      code: 14,
+      stdout: expect.stringContaining('NOT ACCEPTED'),
+    });
+    expect(monitor.heard).toEqual([]);
+    const status = await runInProcess(['status', ...target(emptied)]);
+    expect(status).toMatchObject({ code: 1, stdout: expect.not.stringContaining('protected since') });
     await emptied.stop();
 
     const member = ['--name', 'default', '--initial-cluster', `default=${before.endpoint}`, '--data-dir', join(directory, 'restored')];
@@ -49,5 +60,7 @@ test.each(variants([1], [40]))(
     const after = await start('restored');
     expect((await runInProcess(['backup', ...target(after)])).code).toBe(0);
     expect((await runInProcess(['get', 'latest', 'k1', '--from', store])).stdout).toContain('v1');
+    const report = await runInProcess(['report', '--from', store, '--json']);
+    expect(report.json()).toMatchObject({ gaps: [{ causes: ['unaccepted'], ongoing: false }] });
   },
 );

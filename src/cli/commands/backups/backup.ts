@@ -12,6 +12,7 @@ import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { asError, errorDetails, explained } from '../../../errors.ts';
 import { isShortfall, shortfallsOf } from '../../../format/backup-warnings.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
+import { HeartbeatRound } from '../../../notify/heartbeat-round.ts';
 import { clusterOf } from '../../../store/stores.ts';
 import {
   ACCEPT_CLUSTER,
@@ -48,7 +49,7 @@ export const definition = defineCommand({
     3: 'some stores lack the backup; it falls short of the configuration, such as by a missing signature or host file; or --prune could not remove every expired backup',
     11: 'another process is still working on the members after ten minutes',
     13: "the backup was stored, but is suspect: it is damaged or differs from the members' data",
-    14: 'refused: the endpoints belong to a different cluster than the earlier backups, or the backup would lack their encryption',
+    14: 'refused: the endpoints belong to a different cluster than the earlier backups, or the backup would lack their encryption. Also if the backup was stored, but nobody has accepted that cluster',
     19: 'the backup has succeeded, but the file of --metrics-file could not be written',
   },
   examples: [
@@ -126,10 +127,9 @@ export const definition = defineCommand({
     if (shortcomings.length > 0) await reportFailure(shortcomings);
     // Cron jobs usually discard standard output.
     for (const reason of shortfallsOf(stored.result)) printNote(output, reason, 'warning');
-    const { heartbeatUrl } = cluster.backup;
-    if (heartbeatUrl !== undefined && isSuccess(stored.result)) {
-      const { sendHeartbeat } = await import('../../../notify/heartbeat.ts');
-      const error = await sendHeartbeat(heartbeatUrl, context.signal);
+    if (isSuccess(stored.result)) {
+      const heartbeats = invocation.heartbeats ?? new HeartbeatRound([cluster]);
+      const error = await heartbeats.reportSuccess(cluster, context.signal);
       if (error !== undefined) printNote(output, `the heartbeat failed: ${explained(error)}`);
     }
     await notify(taken);
@@ -222,7 +222,10 @@ export function backupText(result: BackupResult, inherited: InheritedKeys = {}):
       .map((each) => `${isShortfall(each) ? 'NOT AS CONFIGURED' : 'warning'}: ${each.message}`),
     takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,
     newGeneration !== undefined && `a new generation of backups starts, apart from the earlier ones: ${newGeneration.reason}`,
-    newGeneration?.accepted === false && 'it is not accepted: `etcd-warden accept-cluster --dry-run` shows which writes it lacks',
+    result.unaccepted !== undefined && [
+      `${result.unaccepted.message}. ${result.unaccepted.remedy}`,
+      'it is not accepted: `etcd-warden accept-cluster --dry-run` shows which writes it lacks',
+    ],
     suspect !== undefined && `SUSPECT, so it is kept, but not restored by default: ${suspect}`,
     outcome === 'partial' && 'the daemon copies the backup to the other stores later; without a daemon, run `etcd-warden copy --missing`',
   ];
@@ -236,6 +239,7 @@ function keyText(protection: string, isApplied: boolean, file: string | undefine
 
 function outcomeText(result: BackupResult): string {
   if (result.outcome === 'partial') return 'PARTIAL, not on every store';
+  if (result.unaccepted !== undefined) return 'stored, but the cluster is NOT ACCEPTED';
   return result.warnings.some(isShortfall) ? 'stored, but FALLS SHORT of the configuration' : result.outcome;
 }
 

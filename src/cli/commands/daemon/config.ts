@@ -1,6 +1,6 @@
 import { usageError } from '../../../errors.ts';
 import type { StoreTestResult } from '../../../store/connection-test.ts';
-import { hintLine, type Text, verbatim } from '../../output/text.ts';
+import { hintLine, labelled, type Text, verbatim } from '../../output/text.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { clusterText } from '../../../util/names.ts';
 import { PROBE_SCOPES, PROBE_VARIABLE } from '../../../installed/probe-protocol.ts';
@@ -61,6 +61,8 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
   const { emergencyKeepNotesOf } = await import('../../../config/emergency-keep.ts');
   const notes = [...sparseRetentionNotesOf(loaded.config, context.now()), ...emergencyKeepNotesOf(loaded)];
   const { file, ...config } = loaded.config;
+  const { findSharedHeartbeatWarnings } = await import('../../../config/heartbeats.ts');
+  const ofHeartbeats = findSharedHeartbeatWarnings(Object.values(config.clusters));
   const [clusters, stores] = [Object.keys(config.clusters), Object.keys(config.stores)];
   const watched = config.watched === undefined ? [] : [clusters.length === 0 ? 'all in the stores' : 'all others in the stores'];
   const schedules = Object.values(config.clusters).flatMap((cluster) => {
@@ -102,13 +104,14 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
       tried,
       probes: probes.length === 0 ? undefined : probes,
       notes,
-      warnings: [...loaded.warnings, ...probes.flatMap(({ problems }) => problems)],
+      warnings: [...loaded.warnings, ...ofHeartbeats, ...probes.flatMap(({ problems }) => problems)],
     },
     text: [
       `${file ?? 'without a configuration file'}: no errors; clusters: ${[...clusters, ...watched].join(', ')}; stores: ${stores.join(', ') || 'none'}`,
       schedules.map((runs) => `${clusterText(runs.cluster)}: ${nextRunsText(runs)}`),
       windows.map((window) => `${clusterText(window.cluster)}: ${nextWindowText(window.kind, window)}`),
       notes,
+      labelled('warning', ofHeartbeats),
       file !== undefined && 'a running daemon applies changes to this file only after a reload',
       tried?.map(storeTestText),
       probes.map(probeText),
