@@ -5,6 +5,7 @@ import { describePolicy, isEmptyPolicy } from '../retention/rules.ts';
 import { policyOn, promisedAgeMs } from '../retention/apply.ts';
 import type { ClusterPolicy } from '../retention/types.ts';
 import type { Store } from '../store/types.ts';
+import { maximum } from '../util/values.ts';
 import { plural } from '../util/words.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { formatDuration } from '../util/units.ts';
@@ -97,10 +98,22 @@ export function lifecycleConflictsOf(catalog: Catalog, policy: ClusterPolicy, ch
   });
 }
 
-export function holdWarningOf(catalog: Catalog, store: string, { id, timeMs }: Backup): string | undefined {
-  const backupsMs = expiryOn(catalog, store)?.backupsMs;
-  if (backupsMs === undefined) return undefined;
-  return `store ${store} expires ${id} as early as ${dayOf(timeMs + backupsMs)}, although it is held`;
+export function holdWarningOf(catalog: Catalog, store: string, backup: Backup): string | undefined {
+  const expiresMs = expiryOfCopy(catalog, store, backup);
+  if (expiresMs === undefined) return undefined;
+  return `store ${store} expires ${backup.id} as early as ${dayOf(expiresMs)}, although it is held`;
+}
+
+/** Returns when the last intact copy may expire, or undefined if one lasts. One lasting copy fulfills a hold. */
+export function expiryOfLastCopy(catalog: Catalog, backup: Backup): number | undefined {
+  const times = sourcesOf(backup).map((store) => expiryOfCopy(catalog, store, backup) ?? Infinity);
+  const lastMs = maximum(times);
+  return times.length > 0 && Number.isFinite(lastMs) ? lastMs : undefined;
+}
+
+function expiryOfCopy(catalog: Catalog, store: string, { timeMs }: Backup): number | undefined {
+  const { backupsMs, dateMs } = expiryOn(catalog, store) ?? {};
+  return shorter(backupsMs === undefined ? undefined : timeMs + backupsMs, dateMs);
 }
 
 function conflictOfDate({ store, dateMs }: StoreExpiry): string | undefined {
@@ -121,11 +134,9 @@ function conflictWithChangeLog({ store, changesMs }: StoreExpiry, { keepMs, stor
   return `store ${store} expires objects after ${formatDuration(changesMs)}, but changes.keep ${formatDuration(keepMs)} needs segments and base backups for ${formatDuration(neededMs)}`;
 }
 
-/** One lasting copy fulfills a hold. */
 function conflictWithHolds(catalog: Catalog, store: string): string | undefined {
-  const expires = (name: string): boolean => expiryOn(catalog, name)?.backupsMs !== undefined;
   const held = catalog.backups.filter((backup) => backup.held !== undefined && sourcesOf(backup).includes(store));
-  const [first, ...others] = held.filter((backup) => sourcesOf(backup).every(expires));
+  const [first, ...others] = held.filter((backup) => expiryOfLastCopy(catalog, backup) !== undefined);
   if (first === undefined) return undefined;
   return `${holdWarningOf(catalog, store, first)}${others.length === 0 ? '' : ` (and ${others.length} more)`}`;
 }
@@ -139,6 +150,6 @@ function conflictOfArchive(catalog: Catalog, store: string, policy: ClusterPolic
   return `store ${store} has archived ${which}, which retention therefore cannot remove: archive only the data, or let the store expire backups and set \`expireAfter\``;
 }
 
-function dayOf(timeMs: number): string {
+export function dayOf(timeMs: number): string {
   return new Date(timeMs).toISOString().slice(0, 10);
 }

@@ -125,6 +125,14 @@ describe('a conflict is reported before anything expires', () => {
     expect(await conflicts()).toEqual(['store bucket expires all backups from 2027-01-01 on']);
   });
 
+  test('with a hold whose only copy falls to a rule with a date', async () => {
+    const { disk, bucket, oldest, conflicts, remove } = open();
+    bucket.readExpiry = async () => ({ dateMs: Date.parse('2027-01-01') });
+    seedCheck([disk, bucket], { kind: 'hold', id: oldest.id, time: oldest.time, reason: 'audit' });
+    remove(oldest, disk);
+    expect(await conflicts()).toEqual([expect.stringContaining(`expires ${oldest.id} as early as 2027-01-01, although it is held`)]);
+  });
+
   test('with a hold that has no lasting copy, whose expiry is then a loss', async () => {
     const { disk, bucket, oldest, conflicts, list, remove } = open();
     seedCheck([disk, bucket], { kind: 'hold', id: oldest.id, time: oldest.time, reason: 'audit' });

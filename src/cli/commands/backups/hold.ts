@@ -1,5 +1,7 @@
 import { findBackup } from '../../../catalog/find.ts';
 import { FACT_EXIT_CODES, factResult } from '../../facts.ts';
+import { command } from '../../../util/quote.ts';
+import { hintLine } from '../../output/text.ts';
 import { withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 import { factContext } from '../../../catalog/signing.ts';
@@ -7,7 +9,7 @@ import { factContext } from '../../../catalog/signing.ts';
 export const definition = defineCommand({
   description:
     'Protects a backup from pruning and deletion until you run `release`, regardless of the retention rules. The hold is recorded in the stores, so it applies to every daemon.',
-  exitCodes: FACT_EXIT_CODES,
+  exitCodes: { 3: `${FACT_EXIT_CODES[3]}; or every store that has the backup will expire it` },
   examples: [['etcd-warden hold latest --reason "before upgrade to 3.6"', '`list` shows the reason']],
   options: [['--reason <text>', 'why the backup must be kept']],
   hasSideEffects: true,
@@ -17,9 +19,17 @@ export const definition = defineCommand({
       const backup = findBackup(catalog, invocation.arguments[0]!);
       const reason = invocation.options.reason ?? '';
       const outcomes = await holdBackup(stores, backup, reason, factContext(invocation.context, backup.cluster));
-      const { holdWarningOf } = await import('../../../catalog/lifecycle.ts');
-      const warnings = backup.copies.flatMap(({ store }) => holdWarningOf(catalog, store, backup) ?? []);
-      const result = factResult({ id: backup.id, held: true, reason }, `${backup.id} is held until it is released`, outcomes);
-      return { ...result, text: [result.text, warnings.map((warning) => `warning: ${warning}`)] };
+      const { dayOf, expiryOfLastCopy, holdWarningOf } = await import('../../../catalog/lifecycle.ts');
+      const { id } = backup;
+      const expiresMs = expiryOfLastCopy(catalog, backup);
+      if (expiresMs === undefined) {
+        const warnings = backup.copies.flatMap(({ store }) => holdWarningOf(catalog, store, backup) ?? []);
+        const result = factResult({ id, held: true, reason }, `${id} is held until it is released`, outcomes);
+        return { ...result, text: [result.text, warnings.map((warning) => `warning: ${warning}`)] };
+      }
+      const expiry = `${id} is held, but every store that has it expires it, the last as early as ${dayOf(expiresMs)}`;
+      const result = factResult({ id, held: true, reason, expires: new Date(expiresMs).toISOString() }, expiry, outcomes);
+      const hint = `copy it, with its hold, to a store that expires nothing: \`${command('etcd-warden', 'copy', id, '--to', 'STORE')}\``;
+      return { ...result, exitCode: 3, text: [result.text, hintLine(hint)] };
     }),
 });
