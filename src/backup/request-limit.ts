@@ -1,9 +1,9 @@
-/** Tests whether the stores accept the backups: plain ones, and those beyond a limit on requests such as nginx's default of 1 MiB. */
+/** Tests whether the stores accept the backups: plain ones, those in parts, and those beyond a limit on requests such as nginx's default of 1 MiB. */
 import { readGate } from '../catalog/encryption-gate.ts';
 import { readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../catalog/load.ts';
 import type { JobContext } from '../context.ts';
 import { asError, errorDetails, explained } from '../errors.ts';
-import { type StoreTestResult, testStores } from '../store/connection-test.ts';
+import { type StoreTestResult, testStores, testUpload } from '../store/connection-test.ts';
 import type { RemoteStore, RequestSizeOptions } from '../store/request-size.ts';
 import type { Store, StoreNote } from '../store/types.ts';
 import { maximum } from '../util/values.ts';
@@ -12,8 +12,26 @@ import { formatBytes } from '../util/units.ts';
 /** Like {@link testStores}. A size limit is a warning, unless the newest backup of a cluster exceeds it. */
 export async function testStoresForBackups(stores: readonly Store[], context: JobContext): Promise<StoreTestResult[]> {
   const tested = await testStores(stores, context);
-  const results = await Promise.all(tested.map((result, index) => withPlainDataRefusal(result, stores[index]!, stores, context)));
-  return Promise.all(results.map((result, index) => withSizeLimit(result, stores[index]!, stores, context)));
+  const results = tested.map(async (basic, index) => {
+    const store = stores[index]!;
+    const plain = await withPlainDataRefusal(basic, store, stores, context);
+    const inParts = await withUploadFailure(plain, store, context);
+    return withSizeLimit(inParts, store, stores, context);
+  });
+  return Promise.all(results);
+}
+
+async function withUploadFailure(result: StoreTestResult, store: Store, { signal, progress }: JobContext): Promise<StoreTestResult> {
+  if (!result.done.includes('read')) return result;
+  progress({ step: 'try', message: `testing the store ${store.name}: upload in parts`, subject: store.name });
+  try {
+    await testUpload(store, signal);
+    return result;
+  } catch (error) {
+    signal.throwIfAborted();
+    // This stops backups, so it replaces an error about a refused deletion.
+    return { ...result, error: errorDetails(error) };
+  }
 }
 
 /** A directory that other users can read fails the test if a cluster would store plain data there. */

@@ -27,8 +27,9 @@ export interface CallSettings {
   /** Faults that the caller handles. They are thrown immediately as {@link CallFault}. */
   readonly expects?: readonly Fault[];
   /**
-   * Looks for the object in a listing. A 404 page of a proxy counts as `missing` only if it is not there: the proxy may
-   * have replaced the error of the store, or have lost its route to the store.
+   * Looks for the object in a listing. Two responses count as `missing` only if it is not there:
+   * * A 404 page of a proxy, which may have replaced the error of the store, or have lost its route to the store.
+   * * A denial. If a policy allows listings only below a prefix, older Ceph responds with 403 for a missing key.
    */
   readonly isListed?: ((signal: AbortSignal) => Promise<boolean>) | undefined;
   /** Each attempt of a read or of a part waits for this slot. The caller releases it. */
@@ -121,9 +122,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
         if (diagnosis !== undefined) {
           const { fault } = diagnosis;
           if (expects.includes(fault)) throw new CallFault(diagnosis, error);
-          const isNotFoundPage = diagnosis.proxy?.isTunnel === false && diagnosis.status === 404;
-          if (isNotFoundPage && (await settings.isListed?.(signal)) === false)
-            throw new CallFault({ ...diagnosis, fault: 'missing' }, error);
+          if (await isMissingByListing(diagnosis, settings)) throw new CallFault({ ...diagnosis, fault: 'missing' }, error);
           if (!(await correct(diagnosis))) {
             const isExcused = slot?.fail(diagnosis) ?? false;
             if (!isExcused) failures++;
@@ -181,6 +180,20 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
     errorOf,
     deadlineFor: (bytes) => requestTimeoutMs + (bytes / tuning.minRate) * 1000,
   };
+}
+
+async function isMissingByListing({ fault, status, proxy }: Diagnosis, { isListed, signal }: CallSettings): Promise<boolean> {
+  if (isListed === undefined) return false;
+  const isNotFoundPage = proxy?.isTunnel === false && status === 404;
+  if (isNotFoundPage) return !(await isListed(signal));
+  if (fault !== 'denied') return false;
+  try {
+    return !(await isListed(signal));
+  } catch (error) {
+    // The denial of the request itself says more than that of the listing.
+    if (error instanceof WardenError && error.code === 'store-denied') return false;
+    throw error;
+  }
 }
 
 /** The code makes the fault transient, so the request is retried. */

@@ -4,6 +4,7 @@ import { asError, errorDetails, WardenError, type ErrorDetails } from '../errors
 import type { StoreNote, Store } from './types.ts';
 import type { JobContext } from '../context.ts';
 import { DENIED_DELETION_HINT } from './append-only.ts';
+import type { RemoteStore } from './request-size.ts';
 
 export const STEPS = ['reach', 'write', 'read', 'list', 'delete'] as const;
 
@@ -36,8 +37,7 @@ async function testStore(
   steps: readonly Step[],
 ): Promise<StoreTestResult> {
   const { name, location } = store;
-  const key = `etcd-warden-check-${randomBytes(6).toString('hex')}`;
-  const body = Buffer.from('written by `etcd-warden config check --connect`; may be deleted\n');
+  const { key, body } = newTestObject();
   const done: Step[] = [];
   let isEmpty = false;
   const work: Readonly<Record<Step, () => Promise<void>>> = {
@@ -79,4 +79,23 @@ async function testStore(
     }
   }
   return { store: name, location, done, error, remarks: [...(store.remarks ?? []), ...(isEmpty ? [EMPTY_STORE_NOTE] : [])] };
+}
+
+/**
+ * Makes the requests of a backup that {@link testStores} does not: for a missing object, and those of an upload in parts.
+ * @throws WardenError of the request that has failed
+ */
+export async function testUpload(store: RemoteStore, signal: AbortSignal): Promise<void> {
+  if (store.putInParts === undefined) return;
+  const { key, body } = newTestObject();
+  await store.putInParts(key, body, { signal });
+  // The other test reports a refused deletion.
+  if (store.isAppendOnly !== true) await store.delete(key, { signal }).catch(() => signal.throwIfAborted());
+}
+
+function newTestObject(): { readonly key: string; readonly body: Buffer } {
+  return {
+    key: `etcd-warden-check-${randomBytes(6).toString('hex')}`,
+    body: Buffer.from('written by `etcd-warden config check --connect`; may be deleted\n'),
+  };
 }

@@ -45,6 +45,7 @@ export function withLocalResults(store: RemoteStore, directory: string): RemoteS
     isAppendOnly: store.isAppendOnly,
     readExpiry: store.readExpiry,
     checkRequestSize: store.checkRequestSize,
+    putInParts: store.putInParts,
     ...(store.retryReason === undefined ? {} : { retryReason: store.retryReason.bind(store) }),
     ...(store.requireModifiable === undefined ? {} : { requireModifiable: store.requireModifiable.bind(store) }),
     async put(key, body, options) {

@@ -2,11 +2,12 @@
  * Uploads a file to an object store in parts while the file is still growing. The buffers are reused, so memory use
  * does not depend on the file size.
  */
+import { crc32 } from 'node:zlib';
 import { crashPoint } from '../util/runtime/crash-points.ts';
 import type { CallSettings } from './calls.ts';
 import { createPartLimiter } from './limiter.ts';
 import { release } from './release-buffer.ts';
-import { withSpool, type SpoolReader } from './spool-reader.ts';
+import { crcHex, withSpool, type SpoolReader } from './spool-reader.ts';
 import { partSizeFor, type Tuning } from './tuning.ts';
 import type { GrowingFile, StoredObject, UploadOptions } from './types.ts';
 import { orAbort, createRateLimiter } from '../util/waiting.ts';
@@ -33,7 +34,7 @@ export interface Destination {
    * the file.
    * @param spool provides the length and the checksum after `sendAll`
    */
-  putParts(sendAll: (send: SendPart) => Promise<void>, spool: SpoolReader): Promise<StoredObject>;
+  putParts(sendAll: (send: SendPart) => Promise<void>, spool: Pick<SpoolReader, 'length' | 'crc32'>): Promise<StoredObject>;
 }
 
 /** A part that takes longer fills the queue of a slow uplink, in which other requests wait until they time out. */
@@ -70,6 +71,12 @@ export async function uploadInParts(source: GrowingFile, options: UploadOptions,
     options.onProgress?.(length);
     return stored;
   });
+}
+
+/** Makes the requests of a large upload with a small body, because the last part may have any size. */
+export async function uploadAsOnePart(body: Buffer, destination: Destination, signal: AbortSignal): Promise<StoredObject> {
+  await destination.refuseExisting();
+  return destination.putParts((send) => send(1, body, { signal }), { length: body.length, crc32: crcHex(crc32(body)) });
 }
 
 /**

@@ -2,7 +2,7 @@
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 import { formatBytes, formatDurationShort } from '../util/units.ts';
 import { CallFault, type Calls, type CallSettings } from './calls.ts';
-import type { CallOptions, Store, StoreNote } from './types.ts';
+import type { CallOptions, Store, StoredObject, StoreNote } from './types.ts';
 import { STALL_CAUSES } from './upload-watch.ts';
 
 export interface RequestSizeOptions extends CallOptions {
@@ -18,6 +18,8 @@ export interface RemoteStore extends Store {
    * @throws WardenError if the store or a proxy rejects requests as large as those of a backup
    */
   readonly checkRequestSize?: ((options: RequestSizeOptions) => Promise<StoreNote | undefined>) | undefined;
+  /** Stores a small object as it would a large backup: in parts, and in the storage class for data. */
+  readonly putInParts?: ((key: string, body: Buffer, options: CallOptions) => Promise<StoredObject>) | undefined;
 }
 
 /** A proxy rejects a request by its Content-Length, so a slow link need not carry the whole body. */

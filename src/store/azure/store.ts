@@ -9,13 +9,14 @@ import { CallFault } from '../calls.ts';
 import type { Diagnosis } from '../faults.ts';
 import type { ObjectSource } from '../read/download.ts';
 import { getObject, streamObject } from '../read/objects.ts';
+import { uploadAsOnePart, uploadInParts } from '../part-upload.ts';
 import type { RemoteStore } from '../request-size.ts';
 import type { Tuning } from '../tuning.ts';
 import type { CallOptions, DeleteResult } from '../types.ts';
 import { type Attempt, type Container, openContainer } from './container.ts';
 import { diagnose } from './faults.ts';
 import { headBlob, isListed, listBlobs, probe } from './list.ts';
-import { checkBlockSize, putBlob, uploadFile } from './upload.ts';
+import { checkBlockSize, putBlob, destinationOf } from './upload.ts';
 import { openVersions } from './versions.ts';
 
 /**
@@ -42,7 +43,8 @@ export function openAzureStore(
     checkRequestSize: (options) => checkBlockSize(container, options),
     put: (key, body, options) => putBlob(container, key, body, false, options),
     upload: (key, source, options) =>
-      uploadFile(container, key, source, config.maxRate > 0 ? { maxRate: config.maxRate, ...options } : options),
+      uploadInParts(source, config.maxRate > 0 ? { maxRate: config.maxRate, ...options } : options, destinationOf(container, key, options)),
+    putInParts: (key, body, options) => uploadAsOnePart(body, destinationOf(container, key, options), options.signal),
     get: (key, options) => getObject(source, key, options),
     stream: (key, options) => streamObject(source, key, options),
     async head(key, options) {

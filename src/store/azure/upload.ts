@@ -4,10 +4,10 @@ import { crc32 } from 'node:zlib';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import type { CallSettings } from '../calls.ts';
 import { createObject, type Creation } from '../create.ts';
-import { uploadInParts } from '../part-upload.ts';
+import type { Destination } from '../part-upload.ts';
 import { PROBE_KEY, probeRequestSize, type RequestSizeOptions } from '../request-size.ts';
 import { crcHex } from '../spool-reader.ts';
-import type { CallOptions, GrowingFile, StoredObject, StoreNote, UploadOptions } from '../types.ts';
+import type { CallOptions, StoredObject, StoreNote, UploadOptions } from '../types.ts';
 import { UploadWatch } from '../upload-watch.ts';
 import type { Attempt, Container } from './container.ts';
 import { headBlob, metadataOf, refuseExisting, type SentBlob } from './list.ts';
@@ -89,9 +89,9 @@ function md5Of(body: Buffer): Buffer {
 /** The commit gets a longer timeout, because it may cover thousands of blocks. */
 const COMMIT_TIMEOUT_FACTOR = 3;
 
-export async function uploadFile(container: Container, key: string, source: GrowingFile, options: UploadOptions): Promise<StoredObject> {
+export function destinationOf(container: Container, key: string, options: UploadOptions): Destination {
   const { signal, alwaysReadable = false } = options;
-  return uploadInParts(source, options, {
+  return {
     tuning: container.tuning,
     requestTimeoutMs: container.requestTimeoutMs,
     refuseExisting: () => refuseExisting(container, key, options),
@@ -118,7 +118,7 @@ export async function uploadFile(container: Container, key: string, source: Grow
       crashPoint('after-complete');
       return stored;
     },
-  });
+  };
 }
 
 /** Sends a block with the checksum of other data. */

@@ -15,18 +15,18 @@ import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { CallFault, type CallSettings } from '../calls.ts';
 import { createObject, type Creation } from '../create.ts';
-import { uploadInParts } from '../part-upload.ts';
+import type { Destination } from '../part-upload.ts';
 import { PROBE_KEY, probeRequestSize, type RequestSizeOptions } from '../request-size.ts';
-import type { GrowingFile, StoredObject, StoreNote, UploadOptions } from '../types.ts';
+import type { StoreNote, UploadOptions } from '../types.ts';
 import { UploadWatch } from '../upload-watch.ts';
 import type { Attempt, Bucket } from './bucket.ts';
 import { compositeOf, findObject, refuseExisting, type SentObject } from './head.ts';
 import { type BodyChecksum, checksumOf, confirmOrRemove, isReceiptFor, putObject } from './put.ts';
 import { rejectsOverwrites } from './service-features.ts';
 
-export async function uploadFile(bucket: Bucket, key: string, source: GrowingFile, options: UploadOptions): Promise<StoredObject> {
+export function destinationOf(bucket: Bucket, key: string, options: UploadOptions): Destination {
   const { signal, alwaysReadable = false } = options;
-  return uploadInParts(source, options, {
+  return {
     tuning: bucket.tuning,
     requestTimeoutMs: bucket.requestTimeoutMs,
     refuseExisting: () => refuseExisting(bucket, key, options),
@@ -55,7 +55,7 @@ export async function uploadFile(bucket: Bucket, key: string, source: GrowingFil
         throw error;
       }
     },
-  });
+  };
 }
 
 /** Sends a part of an upload that does not exist. Its checksum is wrong too, in case the server ignores the upload ID. */

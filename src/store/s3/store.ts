@@ -5,6 +5,7 @@ import type { BucketConfig } from '../../config/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { ObjectSource } from '../read/download.ts';
 import { getObject, streamObject } from '../read/objects.ts';
+import { uploadAsOnePart, uploadInParts } from '../part-upload.ts';
 import type { RemoteStore } from '../request-size.ts';
 import type { Tuning } from '../tuning.ts';
 import { type Bucket, openBucket } from './bucket.ts';
@@ -15,7 +16,7 @@ import { headObject } from './head.ts';
 import { openLifecycle } from './lifecycle.ts';
 import { listObjects } from './list.ts';
 import { openLocks } from './locks.ts';
-import { checkPartSize, sweepUploads, uploadFile } from './multipart.ts';
+import { checkPartSize, sweepUploads, destinationOf } from './multipart.ts';
 import { putObject } from './put.ts';
 import { openVersions } from './versions.ts';
 
@@ -40,7 +41,8 @@ export function openS3Store(config: BucketConfig, tools: { readonly logger: Logg
     },
     put: (key, body, options) => putObject(bucket, key, body, false, options),
     upload: (key, source, options) =>
-      uploadFile(bucket, key, source, config.maxRate > 0 ? { maxRate: config.maxRate, ...options } : options),
+      uploadInParts(source, config.maxRate > 0 ? { maxRate: config.maxRate, ...options } : options, destinationOf(bucket, key, options)),
+    putInParts: (key, body, options) => uploadAsOnePart(body, destinationOf(bucket, key, options), options.signal),
     get: (key, options) => getObject(source, key, options),
     stream: (key, options) => streamObject(source, key, options),
     async head(key, options) {

@@ -50,6 +50,26 @@ test('a denied deletion fails retention, unless the store is append-only', async
   expect(proxy.count('Delete')).toBe(deletions);
 });
 
+test('backups work where a missing object is denied, as by older Ceph under a policy for one prefix', async () => {
+  const written = new Set<string>();
+  await using proxy = await startS3FaultProxy(gateway.endpoint, ({ verb, path }) => {
+    const [key = ''] = path.split('?');
+    if (verb === 'PutObject' || verb === 'Complete') written.add(key);
+    return (verb === 'Head' || verb === 'Get') && !written.has(key) ? DENIED : undefined;
+  });
+  const run = configure({ ceph: bucketAt(proxy.url, 'ceph') }, { keepLast: 1 });
+  for (const command of ['config check --connect', 'backup', 'verify']) expect(await run(command)).toMatchObject({ code: 0 });
+
+  proxy.fail({ verb: 'Get', path: '.db.zst', times: Infinity, action: DENIED });
+  expect((await run('verify')).output).toContain('was denied');
+});
+
+test.each(['Create', 'UploadPart', 'Complete'] as const)('config check --connect fails if uploads in parts do: %s', async (denied) => {
+  await using proxy = await startS3FaultProxy(gateway.endpoint, ({ verb }) => (verb === denied ? DENIED : undefined));
+  const run = configure({ offsite: bucketAt(proxy.url, denied) }, { keepLast: 1 });
+  expect(await run('config check --connect')).toEqual({ code: 1, output: expect.stringMatching(/FAILED.*was denied/) });
+});
+
 test.each(['FileImmutable', 'ObjectLockedByBucketPolicy'])('409 %s is a lock, and is not retried', async (code) => {
   await using proxy = await startS3FaultProxy(gateway.endpoint);
   const run = configure({ offsite: bucketAt(proxy.url, code) }, { keepLast: 1 });
@@ -68,7 +88,8 @@ test('the expiry of a bucket comes from its rules, or without that permission fr
   const rules = { verb: 'Other', path: 'lifecycle', times: Infinity } as const;
   proxy.fail({ ...rules, action: { status: 200, code: '', body: `<LifecycleConfiguration>${rule}</LifecycleConfiguration>` } });
   expect((await run('status')).output).toContain('expires backups after 30d');
-  expect((await run('hold latest')).output).toContain('although it is held');
+  const expiry = /every store that has it expires it, the last as early as \d{4}-\d\d-\d\d .*etcd-warden copy \S+ --to STORE/;
+  expect(await run('hold latest')).toEqual({ code: 3, output: expect.stringMatching(expiry) });
 
   proxy.clear();
   proxy.fail({ ...rules, action: DENIED });

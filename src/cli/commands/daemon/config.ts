@@ -8,7 +8,10 @@ import type { ServiceProbe } from '../../../installed/prove-service.ts';
 import { probeText } from '../../output/service-probe.ts';
 
 const FLAGS = [
-  ['--connect', 'with `check`: write, read, list and delete a small object on each store, and test for a limit on the size of requests'],
+  [
+    '--connect',
+    'with `check`: make each kind of request that a backup makes to each store, with small objects, and test for a limit on the size of requests',
+  ],
 ] as const;
 
 type ConfigInvocation = Invocation<typeof FLAGS>;
