@@ -1,7 +1,7 @@
 /** Presents the catalog to the retention rules, and derives which copies each store should have. */
 import { isShortfall } from '../format/backup-warnings.ts';
 import { longestKeptMs, policyOn, wantedBackups } from '../retention/apply.ts';
-import type { ClusterPolicy } from '../retention/types.ts';
+import type { ClusterPolicy, RetryFacts } from '../retention/types.ts';
 import { countsFor, isRestorableFrom } from './choice.ts';
 import { isIntendedFor, isRetiredOn, sourcesOf } from './copies.ts';
 import { currentGeneration } from './generations/states.ts';
@@ -76,9 +76,11 @@ export function isDataUnclear({ backups, generations }: Catalog): boolean {
 
 /** Converts one copy to the form that src/retention uses. */
 export function retentionBackup({ id, asOfMs, doubt, undated = false, generationId, suspect, manifest }: Backup, verified: boolean) {
-  const shortfall = manifest.warnings.some(isShortfall) && { hasShortfall: true };
-  const retry = manifest.afterPartial !== undefined && { afterPartial: manifest.afterPartial };
-  return { id, timeMs: asOfMs, generationId, verified, suspect: suspect !== undefined, doubt, undated, ...shortfall, ...retry };
+  return { id, timeMs: asOfMs, generationId, verified, suspect: suspect !== undefined, doubt, undated, ...retryFactsOf(manifest) };
+}
+
+export function retryFactsOf({ warnings, afterPartial }: Backup['manifest']): RetryFacts {
+  return { ...(warnings.some(isShortfall) && { hasShortfall: true }), ...(afterPartial !== undefined && { afterPartial }) };
 }
 
 // Tells the copies that a store lacks from those that its retention rules do not keep. It needs no saved state.

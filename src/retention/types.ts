@@ -26,18 +26,21 @@ export interface Wait {
   readonly why: string;
 }
 
+export interface RetryFacts {
+  /** The backup lacks something that was configured, so a Job may have retried it. */
+  readonly hasShortfall?: true | undefined;
+  /** The ID of a partial backup, of which this one may be a Job's retry. */
+  readonly afterPartial?: string | undefined;
+}
+
 /** One backup on one store. */
-export interface RetentionBackup {
+export interface RetentionBackup extends RetryFacts {
   readonly id: string;
   /** The time of the data, in epoch ms. */
   readonly timeMs: number;
   readonly generationId: string;
   readonly verified: boolean;
   readonly suspect: boolean;
-  /** The backup lacks something that was configured, so a Job may have retried it. */
-  readonly hasShortfall?: boolean;
-  /** The ID of a partial backup, of which this one may be a Job's retry. */
-  readonly afterPartial?: string;
   /** Set if the timestamp contradicts other backups. The data is from between these times. */
   readonly doubt?: { readonly afterMs: number | undefined; readonly beforeMs: number | undefined } | undefined;
   /** True for an imported snapshot with an unknown time, whose `timeMs` is meaningless. */

@@ -47,7 +47,14 @@ const readContents = record<WithStoredNames<StoreContents>>({
   store: text,
   lineage,
   backups: list(
-    record<StoreContents['backups'][number]>({ id, timeMs: integer, revision: optional(decimal), isHeld: optional(onlyTrue) }),
+    record<StoreContents['backups'][number]>({
+      id,
+      timeMs: integer,
+      revision: optional(decimal),
+      isHeld: optional(onlyTrue),
+      hasShortfall: optional(onlyTrue),
+      afterPartial: optional(id),
+    }),
     MAX_ENTRIES,
   ),
   backupsExpireMs: optional(integer),

@@ -4,7 +4,7 @@
  */
 import { backupsFor } from '../../catalog/choice.ts';
 import { expiryOn, hasExpired, isArchivedOn, isRetiredOn, shorter, sourcesOf } from '../../catalog/copies.ts';
-import { retentionBackup } from '../../catalog/retention-view.ts';
+import { retentionBackup, retryFactsOf } from '../../catalog/retention-view.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';
@@ -12,11 +12,12 @@ import { windowStart } from '../../changes/retention.ts';
 import { coverage, type RevisionRange } from '../../changes/segments/segments.ts';
 import { policyOn } from '../../retention/apply.ts';
 import { isEmptyPolicy, reasonsByRule } from '../../retention/rules.ts';
-import type { ClusterPolicy, RetentionBackup } from '../../retention/types.ts';
+import type { ClusterPolicy, RetentionBackup, RetryFacts } from '../../retention/types.ts';
 import { compareBigints, maximum } from '../../util/values.ts';
 import { plural } from '../../util/words.ts';
 
-interface ListedBackup {
+/** The facts about retries are kept, because the retention rules go by them. */
+interface ListedBackup extends RetryFacts {
   readonly id: string;
   readonly timeMs: number;
   /** A decimal string. Older listings lack it. */
@@ -66,6 +67,7 @@ export function contentsOf({ catalog, changes }: Listing, store: string, generat
     id,
     timeMs,
     revision: manifest.revision,
+    ...retryFactsOf(manifest),
     ...(held !== undefined && { isHeld: true as const }),
   }));
   const expiry = expiryOn(catalog, store);
