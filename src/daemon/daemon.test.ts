@@ -98,6 +98,7 @@ describe('the daemon', () => {
           watchdogMs: options.watchdogMs,
           send: async (...assignments) => Promise.resolve(void notices.push(...assignments)),
         },
+        openReloadReply: async () => async (refusal) => void notices.push(`reply: ${refusal ?? 'reloaded'}`),
         onHangup: (reload) => {
           hangup = reload;
           if (options.early !== undefined) reload();
@@ -398,7 +399,7 @@ describe('the daemon', () => {
   });
 
   test('refuses a different state directory, which needs a restart, and names both directories', async () => {
-    const { clock, jobs, reload, lines, url } = await start();
+    const { clock, jobs, reload, lines, url, notices } = await start();
     await reload(() => daemonConfig(join(directory, 'other'), [clusterConfig(), clusterConfig({ name: 'new' })]));
     expect(lines.find(({ message }) => message.includes('refused'))?.fields['error']).toMatchObject({
       code: 'config-invalid',
@@ -410,6 +411,10 @@ describe('the daemon', () => {
     await clock.advance(MINUTE);
     expect(jobs.backups().map(({ job }) => job.request.cluster)).toEqual(['prod']);
     await reload(() => daemonConfig(`${directory}/`));
+    expect(notices.filter((notice) => notice.startsWith('reply'))).toEqual([
+      expect.stringContaining('stateDir cannot change'),
+      'reply: reloaded',
+    ]);
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 0$/m);
   });
 

@@ -39,6 +39,7 @@ import { pageModel } from './status/page-model.ts';
 import { type Observe, observeWithClient, type ReadQuota, readQuotaFromMetrics } from './cluster/observer.ts';
 import { openStatusClient, type OpenStatusClient } from './cluster/cut-schedule.ts';
 import { createDiskProbe, createJobExecutor, type HangTrackers } from './jobs/executor.ts';
+import { openReloadReply, type ReloadReply } from './reload-reply.ts';
 import { Scheduler } from './scheduler.ts';
 import {
   reloadingNow,
@@ -84,6 +85,7 @@ export interface DaemonPorts {
   readonly fetchFiringAlerts: typeof fetchFiringAlerts;
   readonly loadRecordClient: () => Promise<RecordClient>;
   readonly random: () => number;
+  readonly openReloadReply: () => Promise<ReloadReply | undefined>;
   /** Calls `reload` on every SIGHUP. @returns a function that removes the handler */
   readonly onHangup: (reload: () => void) => () => void;
 }
@@ -155,6 +157,7 @@ class Daemon {
       fetchFiringAlerts,
       loadRecordClient: () => import('./notified/etcd-records.ts'),
       random: Math.random,
+      openReloadReply,
       onHangup: (reload) => {
         process.on('SIGHUP', reload);
         return () => process.off('SIGHUP', reload);
@@ -299,6 +302,7 @@ class Daemon {
   /** If the new configuration has errors, nothing changes. */
   async #reload(): Promise<void> {
     const { notifier } = this.#ports;
+    const reply = await this.#ports.openReloadReply();
     await notifier.send(...reloadingNow());
     try {
       const config = await this.#options.reload();
@@ -317,6 +321,7 @@ class Daemon {
       this.#logger.error({ error, problems }, 'the new configuration is refused; the old one stays in effect');
     }
     if (!this.#options.signal.aborted) await notifier.send('READY=1', statusLine(this.#systemdStatus().text));
+    await reply?.(this.#refusal);
   }
 
   /**

@@ -46,10 +46,7 @@ export function statusLine(text: string): string {
   return `STATUS=${text.replace(/\s+/g, ' ').slice(0, MAX_STATUS_LENGTH)}`;
 }
 
-/**
- * `systemctl reload` only sends a signal, so it succeeds even if the daemon refuses the file. The status of many clusters
- * is cut to leave room for that.
- */
+/** The refusal stays in the status until a reload succeeds. The status of many clusters is cut to leave room for it. */
 export function withRefusedReload(text: string, refusal: string | undefined): string {
   if (refusal === undefined) return text;
   return `${text.slice(0, MAX_STATUS_LENGTH / 2)}; the last reload was refused: ${refusal}`;

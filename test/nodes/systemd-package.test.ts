@@ -92,9 +92,12 @@ test('after a reload, the same process runs a scheduled drill of the encrypted b
   expect(await mainPid()).toBe(pid);
 });
 
-test('the status line of the unit names a refused reload, until the next one succeeds', async () => {
+test('a reload that the daemon refuses fails, and the status line names it until the next one succeeds', async () => {
   const statusText = `systemctl show --value -p StatusText ${UNIT}`;
-  await host.sh(`echo 'unknownOption: 1' >>${CONFIG}; systemctl reload ${UNIT}`);
+  const pid = await mainPid();
+  await host.sh(`echo 'unknownOption: 1' >>${CONFIG}; ! systemctl reload ${UNIT}`);
+  await untilSucceeds(host, `journalctl -u ${UNIT} | grep 'the daemon keeps its old configuration: .*unknownOption'`);
+  expect(await mainPid()).toBe(pid);
   await untilSucceeds(host, `${statusText} | grep '^protected; .*the last reload was refused: .*unknownOption'`);
   await host.sh(`cp ${HOME}/config.yaml ${CONFIG}; systemctl reload ${UNIT}`);
   await untilSucceeds(host, `${statusText} | grep -v refused`);

@@ -6,7 +6,6 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
-import { startProcess } from '../../support/processes.ts';
 
 const run = promisify(execFile);
 const UNITS = ['etcd-warden.service', 'etcd-warden-once.service', 'etcd-warden-once.timer'] as const;
@@ -93,13 +92,6 @@ describe('the systemd units', () => {
     for (const line of ['Type=notify', 'NotifyAccess=all', 'StateDirectory=etcd-warden']) expect(unit.split('\n')).toContain(line);
     expect(Number(/^WatchdogSec=(\d+)$/m.exec(unit)?.[1])).toBeGreaterThanOrEqual(60);
     expect(unit).toMatch(/^LoadCredential=etcd-password:/m);
-  });
-
-  test('a reload sends SIGHUP to the daemon and needs no binary except the shell', async () => {
-    const [, script = ''] = /^ExecReload=\/bin\/sh -c '(.*)'$/m.exec(text('etcd-warden.service')) ?? [];
-    const daemon = startProcess('sleep', ['60']);
-    await run('/bin/sh', ['-c', script], { env: { PATH: '/nowhere', MAINPID: String(daemon.pid) } });
-    expect((await daemon.exited).signal).toBe('SIGHUP');
   });
 
   test('the binary is found wherever npm installs it, and a manual backup leaves the daemon running', () => {
