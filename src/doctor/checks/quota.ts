@@ -17,7 +17,16 @@ import { orUndefined } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { evaluateQuota, forecastText, fullest, IN_DANGER, isQuotaAssumed, usedText, warningFinding } from '../quota/evaluate.ts';
+import {
+  evaluateQuota,
+  forecastText,
+  fullest,
+  IN_DANGER,
+  isQuotaAssumed,
+  quotasAboveDisk,
+  usedText,
+  warningFinding,
+} from '../quota/evaluate.ts';
 import { quotaFacts } from '../quota/facts.ts';
 import type { Contents, QuotaFacts, QuotaFinding, WardenStep } from '../quota/types.ts';
 import { reportOf } from '../report.ts';
@@ -50,11 +59,12 @@ async function run(checkContext: CheckContext): Promise<CheckReport> {
   const allFacts = { ...known, writer: isInDanger ? await describeLargestWriter(checkContext, state) : undefined };
   const findings = await Promise.all(evaluateQuota(allFacts).map((finding) => withSteps(finding, checkContext)));
   const warnings = (facts.warnings ?? []).map(warningFinding);
+  const aboveDisk = by === 'operator' ? quotasAboveDisk(state) : [];
   const gaps = gapsOf(allFacts);
   // A gap fails `doctor --strict`, so an assumed quota is one only if the database is near it.
   const caveats = gaps.length > 0 ? [] : caveatTexts(report.observation.caveats);
   const measured = [measuredText(allFacts, by), ...caveats].join('; ');
-  return reportOf('quota', { measured, findings: [...findings, ...warnings], gaps });
+  return reportOf('quota', { measured, findings: [...findings, ...warnings, ...aboveDisk], gaps });
 }
 
 async function describeLargestWriter(checkContext: CheckContext, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {

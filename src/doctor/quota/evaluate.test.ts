@@ -3,7 +3,7 @@ import { clusterOf, fullCluster, MIB, POLICY, TIDY } from '../../../test/support
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import { ETCD_ALERTS } from '../../../tools/monitoring/alerts-etcd.ts';
 import { MAINTENANCE_ALERTS } from '../../../tools/monitoring/alerts-maintenance.ts';
-import { isQuotaAssumed, evaluateQuota, LIMITS } from './evaluate.ts';
+import { isQuotaAssumed, evaluateQuota, LIMITS, quotasAboveDisk } from './evaluate.ts';
 import { raisedQuota } from './remedy.ts';
 import type { Contents, QuotaFacts } from './types.ts';
 
@@ -174,6 +174,19 @@ describe('the quota', () => {
     const guessed = facts(2100, 2050, {}, { quota: { bytes: 2 * GIB, source: 'default' } });
     expect(codes(guessed)).toEqual([]);
     expect(isQuotaAssumed(guessed)).toBe(true);
+  });
+
+  test('that the disk cannot hold is reported, unless it is only a guess', () => {
+    const above = (freeMib: number, source: 'metrics' | 'default' = 'metrics') =>
+      quotasAboveDisk(facts(1024, 800, {}, { quota: { bytes: 8 * GIB, source }, disk: { freeBytes: freeMib * MIB, copies: [] } }).state);
+    expect(above(1024)[0]).toEqual({
+      code: 'quota-above-disk',
+      subject: 'm1',
+      measured: 'the disk of m1 is full at a database of 2.00 GiB, below its quota of 8.00 GiB',
+    });
+    expect(above(7 * 1024)).toEqual([]);
+    expect(above(1024, 'default')).toEqual([]);
+    expect(quotasAboveDisk(facts(1024, 800, {}, { disk: undefined }).state)).toEqual([]);
   });
 
   test('above 8 GiB, or none, is worth a warning', () => {

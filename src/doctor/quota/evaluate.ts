@@ -200,6 +200,17 @@ function largeQuota({ state: { members } }: QuotaFacts): QuotaFinding[] {
   return [{ code: 'quota-large', measured: texts.join(', ') }];
 }
 
+/** An assumed quota says nothing about the disk. */
+export function quotasAboveDisk({ members }: Pick<QuotaFacts['state'], 'members'>): Finding[] {
+  return members.flatMap(({ name, quota, dbSize, disk }): Finding[] => {
+    if (disk === undefined || quota.bytes === undefined || quota.source === 'default') return [];
+    const roomBytes = dbSize + disk.freeBytes;
+    if (roomBytes >= quota.bytes) return [];
+    const measured = `the disk of ${memberText(name)} is full at a database of ${formatBytes(roomBytes)}, below its quota of ${formatBytes(quota.bytes)}`;
+    return [{ code: 'quota-above-disk', subject: name, measured }];
+  });
+}
+
 export const DISK_CODES = {
   'disk-space': 'defrag-lacks-space',
   'disk-filled': 'defrag-paused',

@@ -115,6 +115,14 @@ export const QUOTA_FINDINGS = {
     act: 'Let the daemon compact (`maintenance.enabled`), or start etcd with `--auto-compaction-retention`.',
     behavior: OF_DATABASE_SIZE,
   },
+  'quota-above-disk': {
+    verdict: 'warn',
+    title: "a member's disk fills before its quota",
+    why: 'At its quota, etcd only rejects writes, and maintenance acts before that. On a full disk, etcd exits.',
+    act: 'Enlarge the disk, free up space on it, or lower `--quota-backend-bytes`. Leave room for the WAL, and for the second copy that a defragmentation writes.',
+    // The daemon alerts on a disk that is really filling.
+    behavior: { ...OF_DATABASE_SIZE, alert: 'none-command-only' },
+  },
   'quota-large': {
     verdict: 'warn',
     title: 'the quota is larger than etcd recommends',
