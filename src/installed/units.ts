@@ -1,5 +1,5 @@
 /** Finds the installed systemd services that work with a configuration file. */
-import { type EnabledUnit, listEnabledServices, listEnabledUnitsFor, listServices } from '../init/installed-service.ts';
+import { DAEMON_UNIT, type EnabledUnit, listEnabledServices, listEnabledUnitsFor, listServices } from '../init/installed-service.ts';
 import { readUnitEnvironment, type UnitEnvironment } from '../init/unit-environment.ts';
 import { configFileOf, readUnitFiles } from '../platform/instances/unit-files.ts';
 import { type Properties, showUnits } from '../platform/start/tools.ts';
@@ -32,6 +32,14 @@ export async function readInstalledUnits(file: string): Promise<InstalledUnit[]>
     units.push({ name, texts, argv: found.service.argv, environment, isEnabled: enabled.includes(name) });
   }
   return units.filter(({ argv, environment }) => configFileOf(argv, environment.outside['ETCD_WARDEN_CONFIG']) === file);
+}
+
+/** Returns the files from which the next start of the daemon takes its credentials, by name. */
+export async function readCredentialSources(): Promise<ReadonlyMap<string, string> | undefined> {
+  const unit = isRootCommand() ? await readUnitFiles(DAEMON_UNIT, '/') : undefined;
+  if (unit === undefined) return undefined;
+  const texts = unit.files.map(({ text }) => text);
+  return (await readUnitEnvironment(DAEMON_UNIT, texts)).credentials;
 }
 
 /** Returns the services that are enabled or running, or whose timer is. */

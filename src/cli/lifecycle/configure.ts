@@ -39,7 +39,7 @@ export interface CommandConfig {
 export async function loadCommandConfig(given: CommandRequest): Promise<CommandConfig> {
   const preference = await choosePreference(loadInputOf(given));
   const request = { ...given, options: { ...given.options, ...preference.overrides } };
-  const input = loadInputOf(request);
+  const input = { ...loadInputOf(request), credentialSources: await findCredentialSources(request) };
   const emptyValueWarnings = checkEmptyValues(request);
   let local: LocalEtcd = {};
   const configured = await loadProtectedConfig({ ...callOf(request), name: request.definition.name }, input, async (draft) => {
@@ -55,6 +55,12 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
     options,
     loadWithStores: () => loadWithStores({ ...request, options }, loaded),
   };
+}
+
+/** `config` is run before a restart, so it also follows drop-ins that take a credential from another file. */
+async function findCredentialSources({ definition }: CommandRequest): Promise<LoadInput['credentialSources']> {
+  if (definition.name !== 'config') return undefined;
+  return (await import('../../installed/units.ts')).readCredentialSources();
 }
 
 /** Gives a command of root the environment of the service. Commands that report on health also say what the service has not received. */

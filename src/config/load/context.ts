@@ -11,6 +11,7 @@ export interface LoadContext {
   readonly env: Environment;
   readonly cwd: string;
   readonly files: FileAccess;
+  readonly credentialSources?: ReadonlyMap<string, string> | undefined;
   readonly now: Date;
   readonly uid: number;
   readonly copy: boolean;

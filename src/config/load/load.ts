@@ -48,6 +48,7 @@ export interface LoadInput {
   readonly env?: Environment;
   readonly cwd?: string;
   readonly files?: FileAccess;
+  readonly credentialSources?: LoadContext['credentialSources'];
   readonly now?: Date;
   readonly uid?: number;
   /** Set for the `copy` command, in which `--from` and `--to` differ. */
@@ -234,6 +235,7 @@ function createContext(input: LoadInput): LoadContext {
     env: input.env ?? process.env,
     cwd: input.cwd ?? process.cwd(),
     files: input.files ?? realFiles,
+    credentialSources: input.credentialSources,
     now: input.now ?? new Date(),
     uid: input.uid ?? process.getuid?.() ?? 0,
     copy: input.copy === true,

@@ -250,6 +250,23 @@ describe('a secret', () => {
   });
 
   test.each([
+    ['/etc/credstore', undefined, 'new'],
+    ['a drop-in', new Map([['etcd-password', '/opt/password']]), 'elsewhere'],
+  ])('is what the next start of the service will read from %s, not its running copy', (_, credentialSources, expected) => {
+    const texts: Record<string, string> = {
+      '/etc/etcd-warden/config.yaml': 'clusters: {main: {endpoints: [a:1], user: root}}\nstores: {disk: {type: local, path: /srv}}',
+      '/run/credentials/etcd-warden.service/etcd-password': 'old',
+      '/etc/credstore/etcd-warden.etcd-password': 'new',
+      '/opt/password': 'elsewhere',
+    };
+    const files: FileAccess = {
+      read: (path) => texts[path] ?? '',
+      stat: (path) => (path in texts ? { kind: 'file', mode: 0o600 } : undefined),
+    };
+    expect(loadConfig({ env: {}, files, credentialSources }).config.clusters['main']!.password!.read()).toBe(expected);
+  });
+
+  test.each([
     ['runs without it', ['/run/credentials/etcd-warden.service'], 1],
     ['has it', ['/run/credentials/etcd-warden.service', '/run/credentials/etcd-warden.service/notify-slack-url'], 0],
     ['is stopped', [], 0],

@@ -24,6 +24,8 @@ export interface SecretContext {
   readonly check: boolean;
   /** Without a configuration file, the secrets of the service belong to other clusters and stores. */
   readonly fileless?: boolean;
+  /** The files that the unit of the service names for its credentials, if they were looked up. */
+  readonly credentialSources?: ReadonlyMap<string, string> | undefined;
 }
 
 export interface SecretRequest {
@@ -213,10 +215,8 @@ export function credentialStorePath(name: string, store = CREDENTIAL_STORES[0]!)
 export function findCredentialPath(name: string, env: SecretContext['env'], files: FileAccess): string {
   const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
   if (directory !== '') return join(directory, name);
-  const stored = CREDENTIAL_STORES.map((store) => credentialStorePath(name, store));
-  const delivered = join(UNIT_CREDENTIALS, name);
-  const found = [...stored, delivered].find((path) => files.stat(path)?.kind === 'file');
-  return found ?? findUnknownCredential(name, files) ?? delivered;
+  const found = pathsOutsideService(name).find((path) => files.stat(path)?.kind === 'file');
+  return found ?? findUnknownCredential(name, files) ?? join(UNIT_CREDENTIALS, name);
 }
 
 /** Returns the first location that could not be checked. The credential may be there, so it is not reported as missing. */
@@ -224,11 +224,15 @@ function findUnknownCredential(name: string, files: FileAccess): string | undefi
   return CREDENTIAL_STORES.map((store) => credentialStorePath(name, store)).find((path) => files.stat(path)?.kind === 'unknown');
 }
 
-function credentialFile(name: string, { env, files, fileless }: SecretContext): string | undefined {
+function credentialFile(name: string, { env, files, fileless, credentialSources }: SecretContext): string | undefined {
   const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
-  const outside =
-    fileless === true ? [] : [join(UNIT_CREDENTIALS, name), ...CREDENTIAL_STORES.map((store) => credentialStorePath(name, store))];
+  const outside = fileless === true ? [] : [credentialSources?.get(name) ?? [], pathsOutsideService(name)].flat();
   return (directory === '' ? outside : [join(directory, name)]).find((path) => files.stat(path)?.kind === 'file');
+}
+
+/** The next start of the service reads a credential store. The running service may have an earlier version, so its copy comes last. */
+function pathsOutsideService(name: string): string[] {
+  return [...CREDENTIAL_STORES.map((store) => credentialStorePath(name, store)), join(UNIT_CREDENTIALS, name)];
 }
 
 /**
@@ -249,8 +253,8 @@ function credentialSecret(name: string, context: SecretContext): Secret {
   const path = credentialFile(name, context) ?? (directory === '' ? undefined : join(directory, name));
   if (isImageInPod(env)) return podCredentialSecret(name, path, files);
   if (path !== undefined) {
-    // The directory of the service is searched first.
-    const isUndelivered = directory === '' && dirname(path) !== UNIT_CREDENTIALS && runsWithCredentials(files);
+    const isDelivered = directory !== '' || files.stat(join(UNIT_CREDENTIALS, name))?.kind === 'file';
+    const isUndelivered = !isDelivered && runsWithCredentials(files);
     const undelivered = `the running service lacks the credential ${name}: restart it. If that does not help, as before systemd 251, first add \`LoadCredential=${name}:${path}\` with \`systemctl edit etcd-warden\``;
     return { ...fileSecret(path, files, origin), ...(isUndelivered && { undelivered }) };
   }
