@@ -14,7 +14,6 @@ import { wasRemoved } from '../catalog/removal/remove.ts';
 import { loadCatalog } from '../catalog/load.ts';
 import { factContext } from '../catalog/signing.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
-import { clusterIdsOf } from '../catalog/generations/cluster-ids.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 import { formatDuration } from '../util/units.ts';
@@ -24,7 +23,6 @@ import { dataKey } from '../format/object-keys.ts';
 import type { DrillStats, StoreIdentity } from '../format/types.ts';
 import { describeNeeds } from '../kubernetes/encryption/needed-keys.ts';
 import { withHeadroom } from '../platform/headroom/rule.ts';
-import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import { chainOf } from '../etcd/error-causes.ts';
@@ -35,6 +33,7 @@ import { sourceOfRecoveryPoint, type RecoveryPointInputs } from '../restore/chan
 import { randomRecoveryPoint, type RecoveryPoint } from '../restore/changes/recovery-point.ts';
 import { newestGoodBackup } from '../restore/choose-backup.ts';
 import { sourceOfBackup } from '../restore/build/snapshot-source.ts';
+import { drillDirectoryOf, findEndangeredDataDir } from './requirements.ts';
 import { chooseServer } from './scratch-etcd.ts';
 import { sweepDrills } from '../data-dir/drill-directory.ts';
 import { restoreAndVerify, type ScratchRestoreRequest } from './scratch-restore.ts';
@@ -96,7 +95,7 @@ export async function drillStores(stores: readonly Store[], subject: DrillSubjec
     throw usageError(`cluster ${cluster} has no store ${unknown}`, `its stores are: ${stores.map(({ name }) => name).join(', ')}`);
   // Report an invalid ID once, instead of one inconclusive drill for each store.
   const id = subject.id === undefined ? undefined : findBackup(await loadCatalog(stores, cluster, context, subject), subject.id).id;
-  await sweepDrills(directoryOf(settings, context), { olderThanMs: config.daemon.sweepAgeMs, now: context.now(), signal });
+  await sweepDrills(drillDirectoryOf(settings, config), { olderThanMs: config.daemon.sweepAgeMs, now: context.now(), signal });
   const results: DrillResult[] = [];
   for (const store of stores) {
     if (subject.stores?.includes(store.name) === false) continue;
@@ -109,10 +108,6 @@ export async function drillStores(stores: readonly Store[], subject: DrillSubjec
     else logger.info(fields, 'the drill succeeded');
   }
   return results;
-}
-
-function directoryOf({ drill }: DrillSubject['settings'], { config }: JobContext): string {
-  return drill.folder ?? config.stateDir;
 }
 
 /** One restore of a drill. */
@@ -195,8 +190,9 @@ async function restoreTarget(
       throw new WardenError('key-missing', `${backup.id} is encrypted and no identity is configured, so this host cannot restore it`, {
         hint: 'add --identity-file, set encryption.identity, or run the drill on the host that has the identity',
       });
-    const parent = directoryOf(settings, context);
-    if (!settings.drill.sharedDisk) await refuseSharedDisk(parent, settings, clusterIdsOf(catalog));
+    const parent = drillDirectoryOf(settings, context.config);
+    const endangered = await findEndangeredDataDir(settings, context.config, catalog);
+    if (endangered !== undefined) throw sharedDiskError(parent, endangered);
     // During an upgrade, the storage version is still that of the previous release.
     const version = backup.manifest.storageVersion ?? backup.manifest.etcdVersion;
     const { etcd, minor, why } = await chooseServer(version, settings.drill.etcd, signal);
@@ -278,15 +274,8 @@ function inputFromPointInTime(pointInTime: RecoveryPoint, inputs: RecoveryPointI
   return { source, open };
 }
 
-/** A drill's writes can delay the fsync of another etcd on the same disk, and so cause leader elections. */
-async function refuseSharedDisk(
-  parent: string,
-  { dataDir, endpoints }: DrillSubject['settings'],
-  clusterIds: readonly string[],
-): Promise<void> {
-  const shared = await findDataDirOnSameDevice(parent, dataDir, { endpoints, clusterIds });
-  if (shared === undefined) return;
-  throw refused(
+function sharedDiskError(parent: string, shared: string): WardenError {
+  return refused(
     `${parent} is on the same disk as the etcd data directory ${shared}`,
     'set drill.folder (--drill-folder) to a directory on a different disk, or allow the shared disk with drill.sharedDisk (--drill-shared-disk)',
   );

@@ -14,6 +14,7 @@ import { gatherBackupFacts, type GatheredBackups } from '../../doctor/backups/ga
 import { hiddenBackupsFinding } from '../../doctor/backups/hidden-backups.ts';
 import { findWritesLeftBehind } from '../../doctor/backups/left-behind.ts';
 import { evaluateDisks, type MemberDisks, readMemberDisks } from '../../doctor/disks.ts';
+import { type DrillObstacle, findDrillObstacle } from '../../drill/requirements.ts';
 import { readHolders, type WorkReport } from '../../doctor/holders.ts';
 import { examineHost, type HostReport } from '../../doctor/host/examine.ts';
 import { withPeerFacts } from '../../doctor/host/symptoms.ts';
@@ -73,6 +74,8 @@ export interface ListedStores extends StoreListing, GatheredBackups {
   /** The start time of the first backup, if it is in progress. */
   readonly firstSinceMs: number | undefined;
   readonly leftBehind: readonly Finding[];
+  /** Looked for only while a store has no successful drill. */
+  readonly drillObstacle?: DrillObstacle | undefined;
 }
 
 interface Responses extends Pick<StatusFacts, 'cluster' | 'host' | 'disks' | 'maintenance' | 'work'> {
@@ -184,7 +187,9 @@ async function reviewStores(responses: Responses, etcd: EtcdFacts, context: JobC
   const isNew = catalog.backups.length === 0 && listing.last.losses.length === 0;
   const firstSinceMs = isNew && work !== undefined ? firstBackupSince(work, context.now().getTime()) : undefined;
   const leftBehind = await compareWithCluster(cluster, { ...listing, catalog }, etcd, context);
-  return { ...listing, ...gathered, catalog, firstSinceMs, leftBehind };
+  const lacksDrill = gathered.facts.drills.stores.some(({ sound }) => sound === undefined);
+  const drillObstacle = lacksDrill ? await findDrillObstacle(cluster, context.config, catalog) : undefined;
+  return { ...listing, ...gathered, catalog, firstSinceMs, leftBehind, drillObstacle };
 }
 
 async function compareWithCluster(cluster: ClusterConfig, listing: Listing, etcd: EtcdFacts, context: JobContext): Promise<Finding[]> {

@@ -11,6 +11,7 @@ import { count } from '../../util/words.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import type { ClusterView } from '../../etcd/types.ts';
+import type { DrillObstacle } from '../../drill/requirements.ts';
 import { drillsOn, failedDrill, type DrillRecord } from '../../verify/drill-summary.ts';
 import { proofHistory } from '../../verify/proof/history.ts';
 import { catalogNotes } from '../output/backups.ts';
@@ -82,6 +83,7 @@ export function protectionText(
     firstSinceMs,
     state,
     mismatch,
+    drillObstacle,
   }: {
     readonly maxAgeMs: number;
     readonly nowMs: number;
@@ -89,6 +91,7 @@ export function protectionText(
     readonly firstSinceMs: number | undefined;
     readonly state: ProtectionState;
     readonly mismatch?: Mismatch | undefined;
+    readonly drillObstacle?: DrillObstacle | undefined;
   },
 ): Text {
   const { latest, proved, drills, disagreement, protectedSince, backups, imported, partial, suspect } = protection;
@@ -108,7 +111,7 @@ export function protectionText(
             proved === undefined
               ? 'newest proved backup: none was compared with the cluster'
               : `newest proved backup: ${proved.id}, ${ago(proved)}, matches ${proved.members.map(memberText).join(', ')}`,
-            drills.map((drill) => drillText(drill, ago)),
+            drills.map((drill) => drillText(drill, ago, DRILL_ADVICE[drillObstacle ?? 'none'])),
             disagreement && colored('red', `MEMBERS HAVE DIFFERENT DATA: ${disagreement.reason}`),
             state === 'protected' ? colored('green', `protected ${total}`, 'protected') : `backups ${total}`,
           ],
@@ -137,13 +140,22 @@ function flawOf({ state, suspect, copies }: Backup): string {
   return copies.some(({ verified }) => verified) ? 'from another cluster' : 'not verified';
 }
 
-function drillText({ store, last, success, failure }: Protection['drills'][number], ago: (drill: ReportedDrill) => string): Text {
+const DRILL_ADVICE: Readonly<Record<DrillObstacle | 'none', string>> = {
+  none: 'test a restore with `etcd-warden drill`',
+  'shared-disk': 'test a restore with `etcd-warden drill --drill-shared-disk`, which can slow etcd down',
+  'no-identity': 'run a drill on a host that has the age identity',
+};
+
+function drillText(
+  { store, last, success, failure }: Protection['drills'][number],
+  ago: (drill: ReportedDrill) => string,
+  advice: string,
+): Text {
   if (failure !== undefined)
     return colored('red', `THE DRILL OF ${store} FAILED ${ago(failure)}: ${failure.reason ?? 'no reason is recorded'}`);
   const inconclusive =
     last?.outcome === 'inconclusive' ? `the last drill (${ago(last)}) could not run: ${last.reason ?? 'no reason is recorded'}` : undefined;
-  if (success === undefined)
-    return `last successful drill (store ${store}): none; ${inconclusive ?? 'test a restore with `etcd-warden drill`'}`;
+  if (success === undefined) return `last successful drill (store ${store}): none; ${inconclusive ?? advice}`;
   const took = success.recoveryMs === undefined ? '' : `, recovered in ${formatDurationShort(success.recoveryMs)}`;
   const offline = success.level === 'offline' ? ', offline' : '';
   return [`last successful drill (store ${store}): ${success.id ?? ''}, ${ago(success)}${took}${offline}`, inconclusive]

@@ -121,7 +121,15 @@ function backupsText(stores: ListedStores, report: StatusReport): Text {
   const { state } = assessment.protection;
   const mismatch = facts.inventory?.mismatch;
   return [
-    protectionText(protectionJson(catalog, viewOf(report)), catalog, { maxAgeMs, nowMs, foreign, firstSinceMs, state, mismatch }),
+    protectionText(protectionJson(catalog, viewOf(report)), catalog, {
+      maxAgeMs,
+      nowMs,
+      foreign,
+      firstSinceMs,
+      state,
+      mismatch,
+      drillObstacle: stores.drillObstacle,
+    }),
     assessment.findings.filter(needsDetails).map(alarmLine),
     labelled('note', [...notes, ...standbyNotes(stores)]),
     labelled('warning', measurementsOf(hidden)),
