@@ -65,6 +65,7 @@ const URGENT: readonly (readonly FindingCode[])[] = [
   ['cluster-split', 'foreign-member', 'corrupt-alarm', 'members-disagree', 'members-diverged', 'writes-time-out'],
   ['writes-left-behind'],
   ['defrag-paused', 'no-space', 'quota-near'],
+  ['patroni-waiting'],
   ['no-spare-member', 'member-down', 'member-unstarted'],
   [
     'backups-hidden',

@@ -18,6 +18,7 @@ import { findLeftOutNotes, lacksV2Data, previewPrepared } from '../restore/flows
 import { valueCheckSentences } from '../restore/from-member/reconstruction.ts';
 import type { Omission } from '../restore/loss/account/types.ts';
 import { raftLogLossOf } from '../restore/loss/restore.ts';
+import { waitingKeysOf } from '../restore/prepare/lease-advice.ts';
 import type { PreparedRestore } from '../restore/prepare/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
 import { hostOf } from '../util/net/host.ts';
@@ -233,6 +234,7 @@ function newRebuild(
     only: content.only.map(String),
     without: content.without.map(String),
     omitsLeaderKeys: content.leaderKeys === 'omit',
+    waitingKeys: waitingKeysOf(prepared.leases),
     defragmented: content.defragmented,
     acceptSuspect,
     etcdVersion: prepared.minor.minor,

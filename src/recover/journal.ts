@@ -188,6 +188,8 @@ export interface Rebuild extends ConfirmedRebuild, KeptSource {
   readonly kubernetes: boolean;
   /** Whether the data has authentication enabled. Undefined if that is unknown, as in older journals. */
   readonly auth?: boolean | undefined;
+  /** The keys that make Patroni wait. Undefined if the data could not be searched, and in older journals. */
+  readonly waitingKeys?: readonly string[] | undefined;
   /** Set if the recovery also builds the kubeadm control plane of this host. */
   readonly controlPlane?: NewControlPlane | undefined;
 }

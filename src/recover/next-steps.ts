@@ -5,9 +5,9 @@ import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import type { Attempts, SetAsideData } from '../platform/attempts/read.ts';
 import { stopPods, unparkPods } from '../platform/static-pods.ts';
-import { clientSteps, NEWER_OBJECTS_NOTE, RESTART_CLIENTS, restartCaches } from '../restore/plan/clients.ts';
+import { clientSteps, type Etcdctl, NEWER_OBJECTS_NOTE, RESTART_CLIENTS, restartCaches } from '../restore/plan/clients.ts';
 import { joinCommand } from '../restore/plan/old-members.ts';
-import { PRIMARY_FIRST_NOTE } from '../restore/plan/step.ts';
+import type { PlanStep } from '../restore/plan/types.ts';
 import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
 import { memberArgument } from '../util/names.ts';
 import { hostOf } from '../util/net/host.ts';
@@ -50,13 +50,14 @@ export interface Aftermath {
   readonly flags: readonly string[];
   /** The flags with which `member replace` reaches the new cluster. */
   readonly connection: readonly string[];
+  readonly etcdctl?: Etcdctl;
   /** The release that the new member runs, if its binary or image shows it. */
   readonly version?: string | undefined;
 }
 
 export function stepsAfterRebuild(
   journal: RebuildJournal,
-  { endpoint, health, flags, connection, version }: Aftermath,
+  { endpoint, health, flags, connection, etcdctl, version }: Aftermath,
 ): { next: Step[]; later: Step[]; laterSummary: string | undefined } {
   const { member, moved } = journal;
   const { clusters, running, controlPlane } = journal.rebuild;
@@ -89,7 +90,7 @@ export function stepsAfterRebuild(
         commands: [joinCommandOf(member, other, flags)],
         notes: [needsVersion],
       })),
-    ...restartSteps(journal, 'recovered'),
+    ...restartSteps(journal, 'recovered', etcdctl),
   ];
   return { next, later, laterSummary: isKubeadmControlPlane(member) ? NEW_HOSTS_SUMMARY : undefined };
 }
@@ -171,14 +172,19 @@ function endpointSteps(
 type Restarted = Pick<RebuildJournal, 'rebuild' | 'apiServers'> & { readonly member?: LocalMember };
 
 /** @param journal undefined after the undo of a join, which does not record what the data is for */
-export function restartSteps(journal: Restarted | undefined, after: 'recovered' | 'undone'): Step[] {
-  const notes = after === 'recovered' && journal?.rebuild.omitsLeaderKeys === true ? [PRIMARY_FIRST_NOTE] : [];
-  const facts = { hasStaleTokens: journal?.rebuild.auth !== false };
-  if (journal?.rebuild.kubernetes !== true) return clientSteps({ ...RESTART_CLIENTS, notes, isRoutine: true, decision: true }, facts);
+export function restartSteps(journal: Restarted | undefined, after: 'recovered' | 'undone', etcdctl?: Etcdctl): Step[] {
+  const changesPatroni = after === 'recovered' && journal?.rebuild.omitsLeaderKeys === true;
+  const facts = {
+    hasStaleTokens: journal?.rebuild.auth !== false,
+    waitingKeys: changesPatroni ? journal.rebuild.waitingKeys : [],
+    etcdctl,
+  };
+  const stepsWith = (caches: PlanStep): Step[] => clientSteps(caches, facts).map((step) => ({ ...step, isRoutine: true }));
+  if (journal?.rebuild.kubernetes !== true) return stepsWith({ ...RESTART_CLIENTS, decision: true });
   const lacksNewerObjects = after === 'recovered' && journal.rebuild.source.kind !== 'disk';
-  const caches = { ...restartCaches('API servers'), isRoutine: true, notes: lacksNewerObjects ? [NEWER_OBJECTS_NOTE, ...notes] : notes };
+  const caches = { ...restartCaches('API servers'), notes: lacksNewerObjects ? [NEWER_OBJECTS_NOTE] : [] };
   const hasRestartedApiServers = journal.member?.platform === 'kubeadm' && after === 'recovered';
-  return [...(hasRestartedApiServers ? [] : [restartApiServers(journal, after)]), ...clientSteps(caches, facts)];
+  return [...(hasRestartedApiServers ? [] : [restartApiServers(journal, after)]), ...stepsWith(caches)];
 }
 
 function restartApiServers({ member, rebuild, apiServers = [] }: Restarted, after: 'recovered' | 'undone'): Step {

@@ -6,7 +6,7 @@ import type { LossAccount } from '../restore/loss/account/types.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { readAttempts } from '../platform/attempts/read.ts';
 import { checkRestored } from '../restore/check/check.ts';
-import { omittedLeadersText } from '../restore/build/database/omitted-keys.ts';
+import { patroniLinesOf } from '../restore/build/database/omitted-keys.ts';
 import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
 import { lossSentences } from '../restore/from-member/reconstruction.ts';
 import { performRestore } from '../restore/perform.ts';
@@ -123,7 +123,7 @@ export async function buildMember(
   const warnings: string[] = [];
   let record: RestoreRecord;
   let leftOutKeys = 0;
-  let omittedLeaders: string | undefined;
+  let patroniLines: string[] = [];
   const { current } = await readAttempts(member);
   if (current?.record !== undefined && current.clusterId === journal.successor) {
     record = current.record;
@@ -139,7 +139,7 @@ export async function buildMember(
       const performed = await performRestore(prepared, { stores: [], loss: journal.loss, isRecovery: true }, context);
       record = performed.built.record;
       leftOutKeys = performed.built.database.leftOutKeys ?? 0;
-      omittedLeaders = omittedLeadersText(performed.built.database.omittedLeaderKeys);
+      patroniLines = patroniLinesOf(performed.built.database);
       pushAll(warnings, [...performed.warnings, ...lossSentences(survivor?.reconstruction)]);
     } finally {
       await prepared.close();
@@ -150,7 +150,7 @@ export async function buildMember(
   const notes = [
     `built cluster ${journal.successor} at revision ${revision}, with ${count(keyCount, 'key')}`,
     ...(leftOutKeys === 0 ? [] : [`left out ${count(leftOutKeys, 'key')}`]),
-    ...(omittedLeaders === undefined ? [] : [omittedLeaders]),
+    ...patroniLines,
     ...(kept.length === 0 ? [] : [`the old data is in ${kept.join(' and ')}`]),
     ...warnings.map((warning) => ({ warning })),
   ];

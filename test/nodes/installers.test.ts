@@ -94,8 +94,12 @@ test('autobase: recover checks the binary behind a shell, and omits the leader k
   expect(await recover(host, source, { code: 14 })).toContain('cannot execute /opt/gone/etcd (ENOENT)');
 
   await setCommand(host, inShell(BINARY));
-  expect(await recover(host, source)).toContain('omitted the leader key /service/pg/leader');
-  expect((await host.sh('etcdctl get --prefix --keys-only /service/')).trim()).toBe('/service/pg/config\n\n/service/pg/initialize');
+  expect(await recover(host, source)).toMatch(
+    /omitted the leader key \/service\/pg\/leader.*etcdctl --endpoints=\S+ del \/service\/pg\/status/s,
+  );
+  expect((await host.sh('etcdctl get --prefix --keys-only /service/')).trim()).toBe(
+    '/service/pg/config\n\n/service/pg/initialize\n\n/service/pg/status',
+  );
 
   // A key that only starts with the leader key stays.
   await host.sh(

@@ -108,6 +108,7 @@ test('status', async () => {
       nowMs: NOW,
       maintenance,
       work,
+      patroni: [],
       assessment,
       stuck: [],
       hasWatched: false,

@@ -1,5 +1,6 @@
 /** Shows, confirms and runs a rebuild, or the rest of one. */
 import { resolve } from 'node:path';
+import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import type { Proposal } from '../../recover/assess.ts';
 import { hasConfiguredStore } from '../../recover/context.ts';
 import { othersOf, ownClusterOf } from '../../recover/decide/members.ts';
@@ -125,6 +126,7 @@ export function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, re
   const hasStore = hasConfiguredStore(call.context);
   const warnings = hasStore ? outcome.warnings : [...outcome.warnings, NO_BACKUP];
   const withWarnings = { ...outcome, warnings };
+  const newCluster = { ...call.context.cluster, endpoints: [member.clientUrl] };
   return resultOf(call, screen, withWarnings, {
     summary: `RECOVERED: cluster ${clusterId} runs on ${memberText(member.name)}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
     details: [healthText(health, overdue), uncheckedText(journal.rebuild.source)],
@@ -133,7 +135,8 @@ export function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, re
       health,
       version,
       flags: request.flags,
-      connection: connectionFlags({ ...call.context.cluster, endpoints: [journal.member.clientUrl] }),
+      connection: connectionFlags(newCluster),
+      etcdctl: (...args) => etcdctl(newCluster, ...args),
     }),
     kept,
     cleanUp: cleanUpSteps(journal, kept),

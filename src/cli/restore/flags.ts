@@ -4,7 +4,7 @@ import { ACCEPT_MISSING_WRITES, FROM_STORE, FROM_WAL_DIR, WAL_REPLAY_ETCD, ONTO_
 export const DATABASE_FLAGS = [
   ['--mark-compacted', 'accepted for compatibility with etcdutl; --bump-revision always does this'],
   ['--no-bump', 'do not bump revisions: older ones stay readable, but clients that watch or cache keys need a restart'],
-  ['--keep-leader-keys', "keep a backup's keys leader, sync and failover of Patroni, although they can promote a node that lags"],
+  ['--keep-leader-keys', "keep Patroni's keys as the backup has them, although they can promote a node that lags"],
   ['--only <prefix>', 'restore only keys with this prefix; can be repeated', 'repeatable'],
   ['--without <prefix>', 'exclude keys with this prefix; can be repeated', 'repeatable'],
   ['--defragmented', 'write the database without free pages'],

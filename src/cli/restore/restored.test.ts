@@ -151,10 +151,10 @@ describe('the result of a restore', () => {
     expect(screenOf({ platform, members: THREE, into: 'in place', changes: { unit: 'etcd' } })).toMatch(wayBack);
   });
 
-  test("says at the start of etcd to stop Patroni's standbys first", () => {
-    const content = { ...plannedInput().content, leaderKeys: 'omit' } as const;
-    expect(screenOf({ platform: 'systemd', members: ONE, into: 'in place', changes: { content } })).toMatch(
-      /Start etcd:.*stop its\s+standbys before etcd starts\n3\. Check it/s,
+  test('ends with the command that lets Patroni elect a primary', () => {
+    const changes = { content: { ...plannedInput().content, leaderKeys: 'omit' }, waitingKeys: ['/service/pg/status'] } as const;
+    expect(screenOf({ platform: 'systemd', members: ONE, into: 'in place', changes })).toMatch(
+      /5\. Once `patronictl list` shows every node.*\n +etcdctl --endpoints=http:\/\/10.0.0.1:2379 del \/service\/pg\/status\n.*READ-ONLY/s,
     );
   });
 

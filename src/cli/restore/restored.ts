@@ -3,8 +3,9 @@ import type { TimeMark } from '../../changes/point-in-time.ts';
 import { stampText } from '../../data-dir/moved-away.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
+import { displayKey } from '../../inspect/display/text.ts';
 import { ENDED_LEASE_TTL } from '../../mvcc/leases.ts';
-import { omittedLeadersText } from '../../restore/build/database/omitted-keys.ts';
+import { patroniLinesOf } from '../../restore/build/database/omitted-keys.ts';
 import type { BuildResult, BuiltDatabase } from '../../restore/build/types.ts';
 import type { FinishedRestore } from '../../restore/flows/restore.ts';
 import { hasUncheckedValues, reconstructionText } from '../../restore/from-member/reconstruction.ts';
@@ -31,7 +32,7 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
   const details = [
     dataText(database, prepared, now),
     leftOutKeys > 0 && `left out ${count(leftOutKeys, 'key')}`,
-    omittedLeadersText(database.omittedLeaderKeys),
+    patroniLinesOf(database),
     hasUncheckedValues(prepared.survivor?.valueCheck) && 'SOME VALUES CANNOT BE CHECKED: the note above lists their keys',
     droppedAlarms > 0 && `cleared ${count(droppedAlarms, 'alarm')}`,
     orphanedLeases > 0 &&
@@ -156,6 +157,7 @@ export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks
     ...pick(database, 'revision', 'compactRevision', 'hash', 'keyCount', 'raisedFrom', 'kubernetes', 'droppedAlarms', 'orphanedLeases'),
     leftOutKeys: database.leftOutKeys ?? 0,
     omittedLeaderKeys: database.omittedLeaderKeys?.names() ?? [],
+    waitingKeys: database.waitingKeys?.map((key) => displayKey(key)) ?? [],
     targets: targets.map((target) => ({ ...target, walDir: target.walDir ?? null, ...rollbackJson(rollbacks.get(target.member)) })),
     announced,
     notes: performed.isUnrecorded ? [...prepared.notes, UNRECORDED] : prepared.notes,

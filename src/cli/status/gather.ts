@@ -19,6 +19,7 @@ import { readHolders, type WorkReport } from '../../doctor/holders.ts';
 import { examineHost, type HostReport } from '../../doctor/host/examine.ts';
 import { withPeerFacts } from '../../doctor/host/symptoms.ts';
 import { evaluateSuccession } from '../../doctor/members/succession.ts';
+import { checkPatroni } from '../../doctor/patroni.ts';
 import { quotaFacts } from '../../doctor/quota/facts.ts';
 import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
 import type { Finding } from '../../doctor/types.ts';
@@ -55,6 +56,7 @@ export interface StatusFacts {
   /** Undefined without coordination, or if no member responds. */
   readonly work: WorkReport | undefined;
   readonly stuck: readonly Finding[];
+  readonly patroni: readonly Finding[];
 }
 
 type EtcdFacts =
@@ -78,7 +80,7 @@ export interface ListedStores extends StoreListing, GatheredBackups {
   readonly drillObstacle?: DrillObstacle | undefined;
 }
 
-interface Responses extends Pick<StatusFacts, 'cluster' | 'host' | 'disks' | 'maintenance' | 'work'> {
+interface Responses extends Pick<StatusFacts, 'cluster' | 'host' | 'disks' | 'maintenance' | 'work' | 'patroni'> {
   readonly probedAtMs: number;
   readonly view: ClusterView | Error;
   readonly listing: StoreListing | UnlistedStores;
@@ -92,15 +94,15 @@ export async function gatherStatus(invocation: StatusInvocation, cluster: Cluste
   const stores = await reviewStores(responses, etcd, context);
   const stuck = evaluateStuckProcesses(await readStuckProcesses(context.config.stateDir, nowMs), nowMs);
 
-  const { host, disks, maintenance, work } = responses;
+  const { host, disks, maintenance, work, patroni } = responses;
   const catalog = stores.kind === 'listed' ? stores.catalog : undefined;
   const forecast = maintenance instanceof Error ? undefined : quotaForecastOf(maintenance, catalog, nowMs);
-  return { cluster, name: catalog?.cluster ?? cluster.name, nowMs, etcd, stores, host, disks, maintenance, forecast, work, stuck };
+  return { cluster, name: catalog?.cluster ?? cluster.name, nowMs, etcd, stores, host, disks, maintenance, forecast, work, stuck, patroni };
 }
 
 /** Selects the input of the assessment. */
-export function clusterFactsOf({ cluster, etcd, stores, host, disks, maintenance, forecast, stuck }: StatusFacts): ClusterFacts {
-  const checked = [...stuck];
+export function clusterFactsOf({ cluster, etcd, stores, host, disks, maintenance, forecast, stuck, patroni }: StatusFacts): ClusterFacts {
+  const checked = [...stuck, ...patroni];
   if (etcd.kind === 'unreachable') pushAll(checked, etcd.diagnosis);
   // A cause on this host already covers the disk of a member that is down.
   if (etcd.kind === 'probed' || host.causes.length === 0) pushAll(checked, evaluateDisks(disks.disks));
@@ -136,7 +138,7 @@ async function queryMembersAndStores(invocation: StatusInvocation, cluster: Clus
   // Maintenance may finish before it awaits the backups. The listing reports the failure.
   catalog?.catch(() => undefined);
 
-  const [view, host, disks, maintenance, listing, work] = await Promise.all([
+  const [view, host, disks, maintenance, listing, work, patroni] = await Promise.all([
     // The write probe changes no key: it lists the alarms, which passes through the raft log like a write.
     probing.then((probed) => probeWrites(accessOf(cluster), probed, signal)).catch(asError),
     optionalView.then((probed) => examineHost(cluster, probed, () => catalog, signal)),
@@ -144,9 +146,10 @@ async function queryMembersAndStores(invocation: StatusInvocation, cluster: Clus
     probing.then((probed) => reportMaintenance(cluster, context, { view: probed, catalog })).catch(asError),
     pendingListing?.catch((error: unknown): UnlistedStores => ({ kind: 'unreadable', error: asError(error) })),
     optionalView.then((probed) => (probed !== undefined && cluster.coordinate ? readHolders(cluster, probed, context) : undefined)),
+    optionalView.then((probed) => probed && checkPatroni(cluster, probed, context)),
   ]);
   signal.throwIfAborted();
-  return { cluster, probedAtMs, view, host, disks, maintenance, listing: listing ?? unlisted, work };
+  return { cluster, probedAtMs, view, host, disks, maintenance, listing: listing ?? unlisted, work, patroni: patroni?.findings ?? [] };
 }
 
 async function listStores(invocation: StatusInvocation, cluster: ClusterConfig): Promise<StoreListing> {

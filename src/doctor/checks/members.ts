@@ -25,6 +25,7 @@ import { findClosedPeerPorts, peerPortConditions } from '../members/peer-ports.t
 import { respondingText } from '../members/presence.ts';
 import { evaluateSuccession } from '../members/succession.ts';
 import type { Condition } from '../members/types.ts';
+import { checkPatroni } from '../patroni.ts';
 import { reportOf } from '../report.ts';
 import { commandBuildersOf } from '../rolling/command-builders.ts';
 import { planRollout } from '../rolling/rolling.ts';
@@ -35,7 +36,11 @@ export const members: DoctorCheck = {
   async run(checkContext) {
     const { view, by, state, context, samples, succession, cluster } = checkContext;
     const local = await findLocalMembers(cluster, view, context.signal);
-    const [closedPorts, split] = await Promise.all([findClosedPeerPorts(view, local, context.signal), checkForSplit(checkContext, local)]);
+    const [closedPorts, split, patroni] = await Promise.all([
+      findClosedPeerPorts(view, local, context.signal),
+      checkForSplit(checkContext, local),
+      checkPatroni(cluster, view, context),
+    ]);
     const all = [
       ...conditionsOf(view, { samples: new Map([...samples].map(([id, [, latest]]) => [id, latest])) }),
       ...peerPortConditions(view, closedPorts, commandBuildersOf(checkContext).etcdctl),
@@ -56,16 +61,17 @@ export const members: DoctorCheck = {
     const hazards = restartHazards(local).filter(({ code }) => by === 'operator' || FINDINGS[code].behavior.alert !== 'none-command-only');
     const report = reportOf('members', {
       measured,
-      findings: [...recoveries, ...split.findings, ...findings, ...evaluateDisks(disks), ...hazards],
+      findings: [...recoveries, ...split.findings, ...findings, ...evaluateDisks(disks), ...hazards, ...patroni.findings],
       gaps: [...gapsOf(view), ...split.gaps, ...gaps],
     });
     // The grace period starts again with each restart of the daemon.
     const inGracePeriod = all.filter((condition) => !shown.includes(condition));
     const unknownSplit = split.gaps.length > 0 ? ['cluster-split' as const] : [];
+    const unknownWait = patroni.isChecked ? [] : ['patroni-waiting' as const];
     return {
       ...report,
       notes: [...split.notes, ...(await checkSingleEndpoint(checkContext))],
-      unchecked: [...unchecked, ...unknownSplit, ...inGracePeriod.map(({ finding }) => finding.code)],
+      unchecked: [...unchecked, ...unknownSplit, ...unknownWait, ...inGracePeriod.map(({ finding }) => finding.code)],
     };
   },
 };

@@ -103,6 +103,20 @@ export const LEASE_TTL: Codec<bigint, LeaseTtl> = {
   },
 };
 
+/** LeaseTimeToLiveRequest { ID 1, keys 2 }, LeaseTimeToLiveResponse { keys 5 }. An unknown lease has no keys. */
+export const LEASE_KEYS: Codec<bigint, Buffer[]> = {
+  path: LEASE_TTL.path,
+  encode: (id) => Buffer.from([(1 << 3) | VARINT, ...varintBytes(id), (2 << 3) | VARINT, 1]),
+  decode(bytes) {
+    const keys: Buffer[] = [];
+    readFields({ bytes, at: 0, what: 'a LeaseTimeToLive response' }, (field, tag, cursor) => {
+      if (field === 5) keys.push(readBytes(cursor));
+      else skipValue(cursor, tag);
+    });
+    return keys;
+  },
+};
+
 /** LeaseLeasesResponse { header 1, leases 2 { ID 1 } }. etcd has no paging for it, so only the first IDs are decoded. */
 export function leaseListCodec(limit: number): Codec<undefined, bigint[]> {
   const what = 'a LeaseLeases response';

@@ -15,6 +15,7 @@ import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import { ownKey, ownRange } from '../../etcd/kv/own-keys.ts';
 import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
+import { WAIT_LEASE } from '../../mvcc/patroni.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { getOrCreate, minimum } from '../../util/values.ts';
 import { abortAfter } from '../../util/timeouts.ts';
@@ -234,7 +235,7 @@ export async function fetchLeases(
     return await withMember(access, leader.endpoint, async (client) => {
       const ids = await client.leases(MAX_LEASES, signal);
       const own = await fetchOwnLeases(client, keyPrefix, signal);
-      const leases = await Promise.all(ids.filter((id) => !own.has(id)).map((id) => client.leaseTtl(id, signal)));
+      const leases = await Promise.all(ids.filter((id) => !own.has(id) && id !== WAIT_LEASE).map((id) => client.leaseTtl(id, signal)));
       const ttlsMs = leases.filter(({ left }) => left >= 0n).map(({ granted }) => Number(granted) * 1000);
       return { shortestTtlMs: ttlsMs.length === 0 ? undefined : minimum(ttlsMs) };
     });

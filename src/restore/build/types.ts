@@ -33,7 +33,7 @@ export interface Content {
   readonly dropsBumpedHistory?: boolean | undefined;
   /** `auto` is the default bump. `if-kubernetes` makes it only for Kubernetes data, and is for drills, which no client sees. */
   readonly bump: 'auto' | 'if-kubernetes' | 'none' | { readonly by: bigint };
-  /** What happens to the leader keys of database/omitted-keys.ts. Undefined if the data has none. */
+  /** `omit` drops Patroni's leader keys (database/omitted-keys.ts), and adds its markers. Undefined if that would change nothing. */
   readonly leaderKeys?: 'omit' | 'keep' | undefined;
 }
 
@@ -118,6 +118,8 @@ export interface BuiltDatabase {
   /** The number of keys that `only` and `without` exclude. */
   readonly leftOutKeys?: number;
   readonly omittedLeaderKeys?: KeySample;
+  /** The keys `status` of Patroni that have got a marker. */
+  readonly waitingKeys?: readonly Buffer[];
   /** Prefixes in `only` and `without` that match no key. */
   readonly unmatched?: readonly Buffer[];
   readonly builder: Builder;

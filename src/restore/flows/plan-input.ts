@@ -9,6 +9,7 @@ import { newStagingDir } from '../build/paths.ts';
 import { savedDataIn } from '../plan/staging.ts';
 import type { Store } from '../../store/types.ts';
 import { startQuotaOf } from './quota.ts';
+import { waitingKeysOf } from '../prepare/lease-advice.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
 import { isStandaloneContainer } from '../../util/container.ts';
 
@@ -54,6 +55,8 @@ export function planInputOf(
     attempt: request.attempt,
     // Every host must apply the same changes.
     content: { ...request.content, revision: prepared.chosen?.recoveryPoint?.revision ?? request.content.revision },
+    waitingKeys: waitingKeysOf(prepared.leases),
+    login: inputs.access && { tls: inputs.access.tls, user: inputs.access.user },
     minor: minor.minor,
     minorReason: minor.reason,
     builder: { name: builder.name, reason: builder.reason },

@@ -1,8 +1,11 @@
 /** What every restore, recovery, plan and undo tells the operator to do with the clients of etcd. Pure. */
+import { etcdctl } from '../../etcd/client/etcdctl.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { RESTART_KUBELET } from '../../platform/static-pods.ts';
 import { WHERE_PHRASES } from '../../step.ts';
+import { command, operands } from '../../util/quote.ts';
 import { step } from './step.ts';
-import type { PlanInput, PlanStep } from './types.ts';
+import type { MemberPlan, PlanInput, PlanStep } from './types.ts';
 
 export const NEWER_OBJECTS_NOTE =
   'the restored cluster has no record of nodes, pods and volumes that were created after the backup: find them before a controller deletes or duplicates them';
@@ -37,33 +40,97 @@ export function restartCaches(restarted: 'API servers' | 'servers'): PlanStep {
   };
 }
 
+/** Builds an `etcdctl` command that reaches the new cluster. */
+export type Etcdctl = (...args: string[]) => string;
+
 export interface ClientFacts {
   /** Running clients may hold a token whose raft index the new log has not reached. etcd waits for that index before it rejects it. */
   readonly hasStaleTokens: boolean;
+  /** The keys that make Patroni wait. Undefined if the data may have such keys, but could not be searched. */
+  readonly waitingKeys: readonly string[] | undefined;
+  /** Undefined if the addresses of the members are unknown, as in a StatefulSet. */
+  readonly etcdctl: Etcdctl | undefined;
 }
 
-export function clientFactsOf({ source }: PlanInput): ClientFacts {
-  return { hasStaleTokens: source.auth !== false };
+export function clientFactsOf(input: PlanInput, members: readonly MemberPlan[]): ClientFacts {
+  const { source, content, platform, login } = input;
+  const endpoints = members.flatMap(({ clientUrls }) => clientUrls);
+  // RKE2 and k3s restore an export, which keeps every key.
+  const changesPatroni = content.leaderKeys === 'omit' && PLATFORM_TABLE[platform].rancher === undefined;
+  return {
+    hasStaleTokens: source.auth !== false,
+    waitingKeys: changesPatroni ? input.waitingKeys : [],
+    etcdctl: endpoints.length === 0 ? undefined : (...args) => etcdctl({ ...login, endpoints }, ...args),
+  };
 }
-
-const RESTART_LOGINS: PlanStep = step({
-  name: 'restart-logins',
-  title: 'restart each client that logs in with a password, Patroni too',
-  why: 'etcd lets requests with an old token hang, so the client never logs in again',
-  where: WHERE_PHRASES.sameClients,
-  isRoutine: true,
-  decision: true,
-  notes: ['to avoid a failover, stop Patroni on the standbys, restart it on the primary, and start the standbys once it leads'],
-});
 
 /**
  * Returns all steps for the clients, in order.
  * @param caches {@link RESTART_CLIENTS}, or its form for a platform
  */
-export function clientSteps(caches: PlanStep, { hasStaleTokens }: ClientFacts): PlanStep[] {
-  return hasStaleTokens ? [RESTART_LOGINS, { ...caches, title: RESTART_TITLE }] : [caches];
+export function clientSteps(caches: PlanStep, facts: ClientFacts): PlanStep[] {
+  const { hasStaleTokens, waitingKeys } = facts;
+  const restarts = hasStaleTokens ? [restartLogins(facts), { ...caches, title: RESTART_TITLE }] : [caches];
+  if (waitingKeys === undefined) return [...restarts, UNKNOWN_ELECTION];
+  return waitingKeys.length === 0 ? restarts : [...restarts, electionStep(waitingKeys, facts.etcdctl)];
 }
 
-export function withClientSteps(steps: readonly PlanStep[], input: PlanInput): PlanStep[] {
-  return steps.flatMap((each) => (each.name === 'restart-caches' ? clientSteps(each, clientFactsOf(input)) : [each]));
+export function withClientSteps(steps: readonly PlanStep[], input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+  const facts = clientFactsOf(input, members);
+  const hasPatroni = input.content.leaderKeys === 'omit';
+  return steps.flatMap((each) => {
+    if (each.name === 'stop-clients' && hasPatroni) return { ...each, notes: [...each.notes, 'Patroni may keep running'] };
+    return each.name === 'restart-caches' ? clientSteps(each, facts) : each;
+  });
+}
+
+function restartLogins({ waitingKeys = [] }: ClientFacts): PlanStep {
+  return step({
+    name: 'restart-logins',
+    title: 'restart each client that logs in with a password, Patroni too',
+    why: 'etcd lets requests with an old token hang, so the client never logs in again',
+    where: WHERE_PHRASES.sameClients,
+    decision: true,
+    notes: [
+      waitingKeys.length > 0
+        ? 'restart Patroni on the standbys, then on the primary. That causes no failover: no node is promoted while Patroni waits'
+        : 'to avoid a failover, stop Patroni on the standbys, restart it on the primary, and start the standbys once it leads',
+    ],
+  });
+}
+
+const ELECTION = {
+  name: 'elect-patroni',
+  why: 'Patroni then elects the node with the newest data. Any earlier, it can promote a node that lacks committed transactions',
+  where: 'any host with etcdctl',
+  decision: true,
+} as const;
+const READ_ONLY_NOTE = 'until then, PostgreSQL STAYS READ-ONLY, unless failsafe_mode has kept its primary writable';
+
+const UNKNOWN_ELECTION = step({
+  ...ELECTION,
+  title: 'if you use Patroni, end its wait with the command that `etcd-warden status` prints',
+  where: 'this host',
+  notes: [READ_ONLY_NOTE],
+});
+
+/** A screen has this many commands. */
+const MAX_DELETIONS = 20;
+
+/** `doctor` and `status` print this step too. */
+export function electionStep(keys: readonly string[], etcdctlOf: Etcdctl | undefined): PlanStep {
+  const deletionOf = (key: string): string => etcdctlOf?.('del', ...operands(key)) ?? command('etcdctl', 'del', ...operands(key));
+  const remaining = keys.length - MAX_DELETIONS;
+  return step({
+    ...ELECTION,
+    title: 'once `patronictl list` shows every node running, let Patroni elect a primary',
+    commands: keys.slice(0, MAX_DELETIONS).map(deletionOf),
+    notes: [
+      READ_ONLY_NOTE,
+      // The keys of the members return with their leases.
+      "trust that list only after etcd has run for Patroni's ttl, 30 s by default: it starts as that of the backup",
+      ...(etcdctlOf === undefined ? ['add the endpoints and the credentials of the cluster'] : []),
+      ...(remaining > 0 ? [`then \`etcd-warden status\` prints the commands for ${remaining} more`] : []),
+    ],
+  });
 }

@@ -5,7 +5,7 @@ import { PLATFORMS } from '../../platform/platform-table.ts';
 import { changeHostPath } from '../../platform/static-pods.ts';
 import { type PlanJson, type PlanStepJson, withLines } from '../../../test/support/command-forms.ts';
 import { planRestore } from './plan.ts';
-import type { HostState, PlanInput, PlanTarget } from './types.ts';
+import type { HostState, PlanInput, PlanStep, PlanTarget } from './types.ts';
 
 const planOf = (input: PlanInput): PlanJson => withLines(planRestore(input));
 
@@ -684,16 +684,30 @@ test.each(['plain', 'systemd', 'kubeadm', 'k3s'] as const)('with authentication,
   }
 });
 
-test('a plan that omits leader keys says in which order Patroni stops and starts', () => {
-  const notesOf = (leaderKeys: 'omit' | undefined): string[] => {
-    const plan = planOf(plannedInput({ content: { ...FULL_CONTENT, leaderKeys }, source: plannedSource({ kubernetes: false }) }));
-    return [...stepOf(plan, 'stop-clients').notes, ...stepOf(plan, 'start-clients').notes].map(String);
-  };
-  expect(notesOf('omit')).toEqual([
-    expect.stringContaining('if its last primary is down, stop its standbys before etcd starts'),
-    expect.stringContaining('start its last primary first'),
-  ]);
-  expect(notesOf(undefined)).toEqual([]);
+describe('the wait of Patroni', () => {
+  const electionOf = (changes: Partial<PlanInput>): PlanStep | undefined =>
+    planOf(plannedInput({ content: { ...FULL_CONTENT, leaderKeys: 'omit' }, ...changes })).steps.find(
+      ({ name }) => name === 'elect-patroni',
+    );
+
+  test('ends with a command for each key, which reaches the new members', () => {
+    const step = electionOf({ waitingKeys: ["/it's/status", '-x/status'], login: { user: 'root', tls: { caFile: '/ca.crt' } } });
+    const etcdctl = String.raw`^etcdctl --endpoints=http\S+ --cacert /ca.crt --user root del`;
+    expect(step?.commands).toEqual([
+      expect.stringMatching(new RegExp(String.raw`${etcdctl} '/it'\\''s/status'$`)),
+      expect.stringMatching(new RegExp(`${etcdctl} -- -x/status$`)),
+    ]);
+    expect(step?.notes.join()).toMatch(/READ-ONLY.*failsafe_mode/);
+  });
+
+  test('is left to status if the data could not be searched', () => {
+    expect(electionOf({ waitingKeys: undefined })?.title).toContain('etcd-warden status');
+  });
+
+  test('has no step without a marker', () => {
+    expect(electionOf({ waitingKeys: [] })).toBeUndefined();
+    expect(electionOf({ waitingKeys: ['/a/status'], platform: 'k3s' })).toBeUndefined();
+  });
 });
 
 describe('the warnings of a plan', () => {

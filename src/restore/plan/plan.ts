@@ -10,7 +10,7 @@ import { prepareHosts, sourceCommand } from './commands.ts';
 import { knownClientUrls, lostTlsWarnings, memberPlans } from './members.ts';
 import { withOldMembers } from './old-members.ts';
 import { managedSteps, managedWarning, rancherSteps } from './rancher.ts';
-import { command, withPatroniNotes } from './step.ts';
+import { command } from './step.ts';
 import { memberSteps } from './steps.ts';
 import type { LeftOut, PlanInput, PlannedRevisionBump, PlanParts, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
@@ -31,7 +31,7 @@ export function planRestore(input: PlanInput): RestorePlan {
     revisions: planRevisionBump(input),
     warnings: warnings(input),
     members,
-    steps: withLeftOut([...prepareHosts(input), ...withPatroniNotes(steps, input.content)], source),
+    steps: withLeftOut([...prepareHosts(input), ...steps], source),
     ...(jobs === undefined ? {} : { jobs }),
     notInSnapshot: notInSnapshot(input),
   };
@@ -39,12 +39,12 @@ export function planRestore(input: PlanInput): RestorePlan {
 
 function planParts(input: PlanInput): PlanParts {
   const pods = input.planPods?.(input);
-  if (pods !== undefined) return { ...pods, steps: withClientSteps(pods.steps, input) };
+  if (pods !== undefined) return { ...pods, steps: withClientSteps(pods.steps, input, []) };
   const { rancher } = PLATFORM_TABLE[input.platform];
   const stepsOnRancher = input.rancherNode?.managedBy === undefined ? rancherSteps : managedSteps;
-  if (rancher !== undefined) return { members: [], steps: withClientSteps(stepsOnRancher(input, rancher), input) };
+  if (rancher !== undefined) return { members: [], steps: withClientSteps(stepsOnRancher(input, rancher), input, []) };
   const members = memberPlans(input);
-  return { members, steps: withOldMembers(withClientSteps(memberSteps(input, members), input), input, members) };
+  return { members, steps: withOldMembers(withClientSteps(memberSteps(input, members), input, members), input, members) };
 }
 
 const REVISION_CACHE_REASON = 'API servers, kubelets and controllers cache revisions, and miss changes when the revision goes backward';

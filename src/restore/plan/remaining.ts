@@ -10,7 +10,6 @@ import { clientFactsOf, clientSteps, RESTART_CLIENTS, restartControllers } from 
 import { kubeadmConfigReminders, settingsToChange } from './configure.ts';
 import { losesTls, LOST_TLS_NOTE } from './members.ts';
 import { planRestore } from './plan.ts';
-import { KEEP_PATRONI_NOTE, PRIMARY_FIRST_NOTE } from './step.ts';
 import { certificateNotes, hasApiServers, manualStartOf, unitsOf, usesOtherKubernetes } from './steps.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
@@ -65,7 +64,7 @@ export function briefSteps(input: PlanInput, plan: RestorePlan, members: readonl
     ...stop(remaining),
     ...settingsToChange(input, remaining.restored),
     ...restoreOthers(remaining),
-    withPatroniNote(start(remaining), input),
+    start(remaining),
     check(remaining),
   ];
   const reminders = kubeadmConfigReminders(input, remaining.restored);
@@ -129,11 +128,6 @@ function start({ input, restored, others, planned }: Remaining): Step {
   };
 }
 
-/** A standby can be promoted as soon as etcd runs, and no step stops the clients if etcd was down already. */
-function withPatroniNote(step: Step, { content }: PlanInput): Step {
-  return content.leaderKeys === 'omit' ? { ...step, notes: [KEEP_PATRONI_NOTE, ...(step.notes ?? [])] } : step;
-}
-
 /** A script or an unknown supervisor may have started the old etcd, and would do so again after a reboot. */
 function formerDirectoryNotes({ targets }: PlanInput): string[] {
   const former = targets.find(({ movedFrom }) => movedFrom !== undefined)?.movedFrom;
@@ -149,13 +143,13 @@ function check({ input, restored, others, planned }: Remaining): Step {
 function startKubernetes({ input, planned }: Remaining): Step[] {
   const clients = planned('start-clients');
   if (clients === undefined || !hasApiServers(input)) return [];
-  const notes = clients.notes.filter((note) => note !== PRIMARY_FIRST_NOTE);
+  const { notes } = clients;
   if (clients.commands.length === 0) return [{ title: 'Start the API servers, controller managers and schedulers', commands: [], notes }];
   const commands = asOne('Put the manifests back. The API server starts first.', clients.commands);
   return [{ title: 'Only if that has succeeded, start the control plane', commands, notes }];
 }
 
-function restartClients({ input, planned }: Remaining): Step[] {
+function restartClients({ input, restored, others, planned }: Remaining): Step[] {
   const hasKubelets = hasApiServers(input) && (planned('restart-caches')?.commands.length ?? 0) > 0;
   const kubernetes: Step[] = [
     { title: 'Find volumes and nodes newer than this data: Kubernetes has lost them', commands: [] },
@@ -164,7 +158,7 @@ function restartClients({ input, planned }: Remaining): Step[] {
       commands: [RESTART_KUBELET, sequence(restartControllers('kubectl'))],
     },
   ];
-  return clientSteps(RESTART_CLIENTS, clientFactsOf(input)).flatMap(({ name, title, commands, notes }) =>
+  return clientSteps(RESTART_CLIENTS, clientFactsOf(input, [...restored, ...others])).flatMap(({ name, title, commands, notes }) =>
     name === 'restart-caches' && hasKubelets ? kubernetes : [{ title: capitalize(title), commands, notes }],
   );
 }

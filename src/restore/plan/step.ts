@@ -3,8 +3,7 @@ import type { Command } from '../../step.ts';
 import { memberText } from '../../util/names.ts';
 import { command, operands } from '../../util/quote.ts';
 import { runBy } from '../../util/script.ts';
-import type { Content } from '../build/types.ts';
-import type { MemberPlan, PlanStep, PlanStepName } from './types.ts';
+import type { MemberPlan, PlanStep } from './types.ts';
 
 export const EACH_MEMBER_HOST = "each member's host";
 
@@ -33,18 +32,4 @@ export function ssh(host: string, script: Command): Command {
 /** A member chooses its own name and URLs, and ssh has options that run commands. */
 export function sshTo(host: string): string {
   return command('ssh', ...operands(host));
-}
-
-/** A running standby promotes itself as soon as etcd serves it, unless it reaches a node that is ahead. */
-export const KEEP_PATRONI_NOTE = 'leave Patroni running. But if its last primary is down, stop its standbys before etcd starts';
-export const PRIMARY_FIRST_NOTE = 'if Patroni is stopped, start its last primary first, and the standbys only once it leads';
-
-const PATRONI_NOTES: Partial<Record<PlanStepName, string>> = { 'stop-clients': KEEP_PATRONI_NOTE, 'start-clients': PRIMARY_FIRST_NOTE };
-
-export function withPatroniNotes(steps: readonly PlanStep[], { leaderKeys }: Content): readonly PlanStep[] {
-  if (leaderKeys !== 'omit') return steps;
-  return steps.map((each) => {
-    const note = PATRONI_NOTES[each.name];
-    return note === undefined ? each : { ...each, notes: [...each.notes, note] };
-  });
 }

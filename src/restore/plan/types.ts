@@ -1,4 +1,5 @@
 /** The input and output of a restore plan. The output is JSON-serializable, and cli/restore/plan-text.ts renders it as text. */
+import type { ConnectionSettings } from '../../etcd/client/etcdctl.ts';
 import type { ListedVoter } from '../../etcd/cluster/address-probes.ts';
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
@@ -154,6 +155,10 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly host?: HostState | undefined;
   /** The configured client URLs of the old cluster. The new members often use the same URLs. */
   readonly endpoints?: readonly string[];
+  /** The certificates and the user with which `etcdctl` reaches the cluster. */
+  readonly login?: Omit<ConnectionSettings, 'endpoints'> | undefined;
+  /** With omitted leader keys: the keys that make Patroni wait. Undefined if the data could not be searched. */
+  readonly waitingKeys?: readonly string[] | undefined;
   readonly owner: string | undefined;
   readonly skipHashCheck?: boolean;
   /** The user's flags for configuration, cluster, store and identity, which every command repeats. */
@@ -202,7 +207,7 @@ export interface HostNeeds {
 export type PlanStepName = HostStepName | SurvivorStepName | RancherStepName | StatefulSetStepName;
 type HostStepName =
   | ('prepare-hosts' | 'fetch' | 'stop-clients' | 'stop-etcd' | 'restore' | 'configure' | 'start-etcd' | 'check')
-  | ('move-copies' | 'start-clients' | 'restart-logins' | 'restart-caches' | 'roll-back' | 'clean-up');
+  | ('move-copies' | 'start-clients' | 'restart-logins' | 'restart-caches' | 'elect-patroni' | 'roll-back' | 'clean-up');
 type SurvivorStepName = 'safety-copy' | 'keep-program' | 'stop-others' | 'save' | 'accept' | 'join';
 type RancherStepName =
   | ('export' | 'reset' | 'start-first' | 'move-db' | 'start-api-servers' | 'start-others')

@@ -1,27 +1,45 @@
 /** Says what a restore does with leader keys, and warns of the other keys that return with a lease. Pure. */
-import { capitalize, count, plural } from '../../util/words.ts';
+import { PatroniScopes, type ScopeKey, scopeKeyOf, type WaitMarker } from '../../mvcc/patroni.ts';
+import { command, operands } from '../../util/quote.ts';
+import { count, plural } from '../../util/words.ts';
 import {
   FAILOVER,
   INITIALIZE,
   isLeaderKey,
   isSystemIdentifier,
   KeySample,
+  keysText,
   LEADER_KEYS_ON_SCREEN,
   prefixBefore,
 } from '../build/database/omitted-keys.ts';
 import type { Content } from '../build/types.ts';
-import { KEEP_PATRONI_NOTE } from '../plan/step.ts';
 
 const RISK = 'Patroni can promote a node that lacks committed transactions';
 /** Deleting the key would give the lock two holders. Without backticks, the command gets no endpoints of the old cluster. */
 const REMEDY = 'To prevent that, end its lease with etcdctl lease revoke before clients return';
 const MAX_OTHER_KEYS = 3;
+const OMISSION_REASON = 'so that Patroni elects the node with the newest data';
+const READ_ONLY_NOTE = 'PostgreSQL STAYS READ-ONLY until you end the wait, unless failsafe_mode has kept its primary writable';
+const NO_WAIT_NOTE =
+  'Patroni will not wait for all nodes: the data shows a single node or a standby cluster, or a prefix leaves out its key status. If its primary has standbys, stop them until that primary leads';
 
 export interface LeaseAdvice {
   readonly leaderKeys: Content['leaderKeys'];
+  /** Set if the search has found what `omit` changes. */
+  readonly patroni?: PatroniChanges;
   /** What happens to the leader keys. */
   readonly notes: readonly string[];
   readonly warnings: readonly string[];
+}
+
+export interface PatroniChanges {
+  readonly scopes: PatroniScopes;
+  readonly markers: readonly WaitMarker[];
+}
+
+/** Returns the keys that an operator has to delete after the restore, or undefined if the search has failed. */
+export function waitingKeysOf({ leaderKeys, patroni }: LeaseAdvice): string[] | undefined {
+  return leaderKeys === 'omit' ? patroni?.markers.map(({ key }) => String(key)) : [];
 }
 
 export interface LeaseRequest {
@@ -32,37 +50,42 @@ export interface LeaseRequest {
   readonly hasHistory: boolean;
 }
 
-/** Collects the leader keys and the other keys with a lease that are restored. Add every key, in key order. */
+type ReadValue = () => Promise<Buffer>;
+
+/** Collects the keys of Patroni and the other keys with a lease that are restored. Add every key, in key order. */
 export class FoundKeys {
   readonly #leaders = new KeySample(LEADER_KEYS_ON_SCREEN);
   readonly #others = new KeySample(MAX_OTHER_KEYS);
-  readonly #scopes = new Set<string>();
-  /** Only `failover` precedes the key that shows whether its prefix is a scope. */
+  readonly #scopes = new PatroniScopes();
+  /** `failover`, `config` and `history` precede the key that shows whether their prefix is a scope. */
   readonly #failovers = new Set<string>();
+  /** Only the last key of each name is kept, unread, because another application may have millions. */
+  readonly #unread = new Map<ScopeKey['name'], readonly [ScopeKey, ReadValue]>();
   readonly #isRestored: (key: Buffer) => boolean;
 
   constructor(isRestored: (key: Buffer) => boolean) {
     this.#isRestored = isRestored;
   }
 
-  addInitialize(key: Buffer, value: Buffer): void {
-    const prefix = prefixBefore(INITIALIZE, key);
-    if (prefix === undefined || !isSystemIdentifier(value)) return;
-    this.#scopes.add(prefix);
-    if (this.#failovers.has(prefix)) this.#leaders.add(Buffer.concat([Buffer.from(prefix, 'latin1'), FAILOVER]));
-  }
+  async add(key: Buffer, { isLeased, read }: { readonly isLeased: boolean; readonly read: ReadValue }): Promise<void> {
+    const initialized = prefixBefore(INITIALIZE, key);
+    if (initialized !== undefined && isSystemIdentifier(await read())) await this.#addScope(initialized);
+    const scopeKey = scopeKeyOf(key);
+    const isInScope = scopeKey !== undefined && this.#scopes.has(scopeKey.prefix);
+    if (isInScope) this.#scopes.update(scopeKey, await read());
+    else if (scopeKey !== undefined) this.#unread.set(scopeKey.name, [scopeKey, read]);
 
-  add(key: Buffer, { isLeased }: { readonly isLeased: boolean }): void {
     if (!this.#isRestored(key)) return;
     const failoverPrefix = prefixBefore(FAILOVER, key);
     if (failoverPrefix !== undefined) this.#failovers.add(failoverPrefix);
     if (isLeaderKey(this.#scopes, key)) this.#leaders.add(key);
-    else if (isLeased && !this.#isPatroniMember(key)) this.#others.add(key);
+    else if (isLeased && !isInScope) this.#others.add(key);
   }
 
-  #isPatroniMember(key: Buffer): boolean {
-    const at = key.lastIndexOf('/members/');
-    return at >= 0 && this.#scopes.has(key.toString('latin1', 0, at));
+  async #addScope(prefix: string): Promise<void> {
+    this.#scopes.add(prefix);
+    for (const [key, read] of this.#unread.values()) if (key.prefix === prefix) this.#scopes.update(key, await read());
+    if (this.#failovers.has(prefix)) this.#leaders.add(Buffer.concat([Buffer.from(prefix, 'latin1'), FAILOVER]));
   }
 
   advice(request: LeaseRequest): LeaseAdvice {
@@ -73,8 +96,14 @@ export class FoundKeys {
     const subject = `${plural(leaders.size, 'the leader key', 'the leader keys')} ${leaders.text()}`;
 
     if (request.keepsLeaderKeys) return { leaderKeys: 'keep', notes: leaders.size === 0 ? [] : [keptNote(subject)], warnings };
-    if (leaders.size === 0) return { leaderKeys: undefined, notes: [], warnings };
-    return { leaderKeys: 'omit', notes: [omittedNote(subject, request)], warnings };
+    const markers = this.#scopes.markers(this.#isRestored);
+    if (leaders.size === 0 && markers.length === 0) return { leaderKeys: undefined, notes: [], warnings };
+    const notes = [
+      ...(leaders.size === 0 ? [] : [`omitting ${subject}, ${OMISSION_REASON}`]),
+      markers.length === 0 ? NO_WAIT_NOTE : waitNote(markers.map(({ key }) => key)),
+      ...historyNotes(request),
+    ];
+    return { leaderKeys: 'omit', patroni: { scopes: this.#scopes, markers }, notes, warnings };
   }
 }
 
@@ -85,14 +114,21 @@ export function adviceWithoutSearch(request: LeaseRequest): LeaseAdvice {
   ];
   const subject = 'any keys leader, sync and failover of Patroni';
   if (request.keepsLeaderKeys) return { leaderKeys: 'keep', notes: [keptNote(subject)], warnings };
-  return { leaderKeys: 'omit', notes: [omittedNote(subject, request)], warnings };
+  const wait = `if the data has Patroni, ${READ_ONLY_NOTE}. \`etcd-warden status\` then prints the command`;
+  return { leaderKeys: 'omit', notes: [`omitting ${subject}, ${OMISSION_REASON}`, wait, ...historyNotes(request)], warnings };
 }
 
 function keptNote(subject: string): string {
   return `keeping ${subject}. If the data is older than a change of the primary or its standbys, ${RISK}: stop the other nodes until the last primary leads`;
 }
 
-function omittedNote(subject: string, { hasHistory }: LeaseRequest): string {
-  const history = hasHistory ? ' That also drops the older revisions of all keys; --keep-leader-keys keeps everything.' : '';
-  return `omitting ${subject}, so that Patroni elects the node with the newest data.${history} ${capitalize(KEEP_PATRONI_NOTE)}`;
+/** Without backticks, the command gets no endpoints of the old cluster, which may be the original of a clone. */
+function waitNote(keys: readonly Buffer[]): string {
+  const deletion = command('etcdctl', 'del', ...operands(String(keys[0])));
+  const action = keys.length === 1 ? 'run' : 'delete each key, as in';
+  return `marking ${keysText(keys)}, so that no node is promoted before all are back. ${READ_ONLY_NOTE}. Once \`patronictl list\` shows every node running, ${action}: ${deletion}`;
+}
+
+function historyNotes({ hasHistory }: LeaseRequest): string[] {
+  return hasHistory ? ["changing Patroni's keys also drops the older revisions of all keys; --keep-leader-keys keeps everything"] : [];
 }

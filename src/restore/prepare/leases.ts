@@ -2,7 +2,7 @@
 import type { JobContext } from '../../context.ts';
 import { ownKeys } from '../../etcd/kv/own-keys.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import { INITIALIZE, prefixBefore } from '../build/database/omitted-keys.ts';
+import { INITIALIZE } from '../build/database/omitted-keys.ts';
 import { hasPrefixes, isWanted } from '../build/database/records.ts';
 import type { Survivor } from '../from-member/survivor.ts';
 import { adviceWithoutSearch, FoundKeys, type LeaseAdvice, type LeaseRequest } from './lease-advice.ts';
@@ -36,8 +36,8 @@ export async function searchLeases(
   try {
     for await (const each of readSourceKeys(options, opened, inputs, { ...context, signal }, neededSuffix)) {
       const { key, lease } = each;
-      if (prefixBefore(INITIALIZE, key) !== undefined) found.addInitialize(key, await each.value(signal));
-      found.add(key, { isLeased: lease !== 0n && !isKubernetes && !ownKeyTests.some((isOwn) => isOwn(key)) });
+      const isLeased = lease !== 0n && !isKubernetes && !ownKeyTests.some((isOwn) => isOwn(key));
+      await found.add(key, { isLeased, read: () => each.value(signal) });
     }
   } catch (error) {
     context.signal.throwIfAborted();

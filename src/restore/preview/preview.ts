@@ -17,6 +17,7 @@ import { OPENSHIFT_KUBERNETES, prefixOf, RESOURCES } from '../../kubernetes/reso
 import type { RecoveryPointInputs } from '../changes/database.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { PreparedRestore } from '../prepare/prepare.ts';
+import { withPatroniChanges } from './patroni-side.ts';
 import { openRunningCluster, type RunningCluster } from './running-cluster.ts';
 import {
   compareData,
@@ -169,7 +170,7 @@ async function compareWithCurrent(
   progress({ step: 'compare', message: `comparing ${source.name} with ${present.name}` });
   await compareData({
     now,
-    restored: restrictedTo(content, stored),
+    restored: withPatroniChanges(prepared.leases.patroni, restrictedTo(content, stored)),
     ranges: first > 0 ? prefixesFirst(PRIORITY_PREFIXES) : [{}],
     first,
     sameHistory: present.sameHistory,

@@ -133,6 +133,14 @@ export const MEMBER_FINDINGS = {
     act: 'Run `etcdctl member update ID --peer-urls=URL`, which needs a quorum, or give the host its old address back: docs/guides/troubleshooting.md. Before etcd 3.5.31 and 3.6.12, remove a learner and add it again instead: the update would list it as a voter.',
     behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
+  'patroni-waiting': {
+    verdict: 'bad',
+    title: 'Patroni waits for an operator after a restore',
+    why: "A restore marks Patroni's key `status`, so that no node is promoted before the one with the newest data is back. PostgreSQL stays read-only until that key is deleted.",
+    act: 'Once `patronictl list` shows every node running, delete the key with the command that `etcd-warden status` prints: docs/reference/restore.md.',
+    endangersRestore: 'no',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['quorum'], standby: true, notify: 'soon', alert: 'active-daemon' },
+  },
   'endpoint-silent': {
     verdict: 'warn',
     title: 'a configured endpoint is unreachable',

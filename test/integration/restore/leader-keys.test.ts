@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** A restore drops exactly the keys that it names: the leader keys of Patroni, and those of the operator's prefixes. */
+/** A restore drops exactly the keys that it names: the leader keys of Patroni, and those of the operator's prefixes. It changes only Patroni's `status`. */
 import { createHash } from 'node:crypto';
 import { cpSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -75,6 +75,7 @@ interface Result {
   readonly notes: readonly string[];
   readonly token: string;
   readonly omittedLeaderKeys: readonly string[];
+  readonly waitingKeys: readonly string[];
   readonly keyCount: number;
   readonly leftOutKeys: number;
 }
@@ -87,7 +88,7 @@ async function restore(source: string, ...flags: string[]): Promise<Result> {
   return JSON.parse(stdout) as Result;
 }
 
-test('property: a restore omits exactly the leader keys in scopes of Patroni, names them, and then has another token', async () => {
+test('property: a restore omits exactly the leader keys in scopes of Patroni, marks each scope, names those keys, and then has another token', async () => {
   let omissions = 0;
   await fc.assert(
     fc.asyncProperty(KEYS, async (keys) => {
@@ -99,12 +100,19 @@ test('property: a restore omits exactly the leader keys in scopes of Patroni, na
       });
       omissions += leaders.length;
       const names = leaders.map(({ name }) => displayKey(Buffer.from(name, 'latin1')));
+      const waiting = identifiers.flatMap((name) => (name.endsWith('/initialize') ? name.replace(/initialize$/, 'status') : []));
+      const waitingKeys = waiting.toSorted().map((name) => displayKey(Buffer.from(name, 'latin1')));
       const [omitted, kept] = [await restore(file), await restore(file, '--keep-leader-keys')];
 
-      expect(omitted).toMatchObject({ keyCount: keys.length - leaders.length, leftOutKeys: 0, omittedLeaderKeys: names });
-      for (const name of names) expect(omitted.notes.join()).toContain(name);
-      expect(kept).toMatchObject({ keyCount: keys.length, omittedLeaderKeys: [] });
-      expect(omitted.token === kept.token).toBe(leaders.length === 0);
+      expect(omitted).toMatchObject({
+        keyCount: keys.length - leaders.length + waiting.length,
+        leftOutKeys: 0,
+        omittedLeaderKeys: names,
+        waitingKeys,
+      });
+      for (const name of [...names, ...waitingKeys]) expect(omitted.notes.join()).toContain(name);
+      expect(kept).toMatchObject({ keyCount: keys.length, omittedLeaderKeys: [], waitingKeys: [] });
+      expect(omitted.token === kept.token).toBe(waiting.length === 0);
     }),
     { numRuns: 20, seed: 20_261_122 },
   );
@@ -113,7 +121,11 @@ test('property: a restore omits exactly the leader keys in scopes of Patroni, na
 
 test('an older revision loses the leader keys of the scopes that it had', async () => {
   const file = writeSnapshot([{ name: '/b/leader' }, ...scope('/a', 'leader'), ...scope('/b')]);
-  expect(await restore(file, '--revision', '4')).toMatchObject({ keyCount: 2, omittedLeaderKeys: ['/a/leader'] });
+  expect(await restore(file, '--revision', '4')).toMatchObject({
+    keyCount: 3,
+    omittedLeaderKeys: ['/a/leader'],
+    waitingKeys: ['/a/status'],
+  });
   const replaced = writeSnapshot([...scope('/a', 'leader'), { name: '/b/leader' }, { name: '/b/initialize', value: '' }]);
   expect(await restore(replaced)).toMatchObject({ omittedLeaderKeys: ['/a/leader'] });
 });
@@ -124,7 +136,8 @@ test('a scope is found without any lease, beside Kubernetes, and if a prefix lea
   const restored = await restore(file);
   expect(restored).toMatchObject({ kubernetes: true, omittedLeaderKeys });
   expect(restored.warnings.join()).not.toContain('with a lease');
-  expect(await restore(file, '--without', '/service/pg/initialize')).toMatchObject({ keyCount: 1, leftOutKeys: 1, omittedLeaderKeys });
+  expect(await restore(file, '--without', '/service/pg/initialize')).toMatchObject({ keyCount: 2, leftOutKeys: 1, omittedLeaderKeys });
+  expect(await restore(file, '--without', '/service/')).toMatchObject({ keyCount: 1, waitingKeys: [] });
 });
 
 test('a prefix that the operator gives is counted and named in a plan and a preview, and counted by the restore', async () => {
@@ -149,6 +162,7 @@ test('a real etcd lacks the leader keys of a backup, but the data of a member an
       await cluster.etcdctl(['put', '--', key.replace('leader', 'initialize'), SYSTEM_ID]);
     }
     await cluster.etcdctl(['put', '--lease', lease, '/jobs/leader', 'n1']);
+    await cluster.etcdctl(['put', '/app/status', '{"optime":7,"slots":{"cdc":5}}']);
     const endpoints = `--endpoints ${cluster.endpoints[0]}`;
     await shell.paste(`etcd-warden backup ${endpoints} --to ${shell.store}`);
     const flags = `--plan --json --platform plain --from ${shell.store} ${endpoints} --data-dir ${home}/restored`;
@@ -161,6 +175,24 @@ test('a real etcd lacks the leader keys of a backup, but the data of a member an
     await using _restored = await follow(plan, shell, { stop });
     const keys = await shell.paste(`etcdctl get '' --from-key --keys-only ${endpoints}`);
     expect(keys.split('\n').filter((key) => key.includes('leader'))).toEqual(['-x/leaderboard', '/app/leaderboard', '/jobs/leader']);
+
+    expect(await shell.paste(`etcdctl get /app/status --print-value-only ${endpoints}`)).toContain(
+      '{"optime":9007199254740991,"slots":{"cdc":5}}',
+    );
+    const deletions = plan.steps.find(({ name }) => name === 'elect-patroni')!.commands;
+    expect(deletions).toEqual([expect.stringMatching(/ del -- -x\/status$/), expect.stringMatching(/ del \/app\/status$/)]);
+    const report = async (...args: string[]) => (await runInProcess([...args, '--endpoints', cluster.endpoints[0]!])).stdout;
+    for (const args of [
+      ['status', '--cluster-only'],
+      ['doctor', '--only', 'members'],
+    ]) {
+      const screen = await report(...args);
+      for (const deletion of deletions) expect(screen).toContain(deletion);
+    }
+    await shell.paste(deletions[0]!);
+    // This is what a primary writes.
+    await shell.paste(`etcdctl put /app/status '{"optime":8}' ${endpoints}`);
+    expect(await report('status', '--cluster-only')).not.toContain('Patroni');
 
     await shell.paste(`etcd-warden export latest ${home}/exported.db --from ${shell.store}`);
     expect(await shell.paste(`etcd-warden get ${home}/exported.db /app/leader --raw`)).toContain('n1');

@@ -1,12 +1,13 @@
 // @programs etcd-3.6 patroni-3 patroni-4
 /** etcd is lost while a standby of Patroni lacks committed rows. After a restore, the node that has them must lead. */
-import { mkdtempSync, readdirSync } from 'node:fs';
+import { mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { createPatroniNode, type PatroniNode, unpackPatroni } from '../../support/restore/patroni.ts';
+import { run } from '../../support/processes.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
@@ -18,6 +19,7 @@ interface Situation {
   readonly switchover?: 'scheduled in the backup' | 'since the backup';
   /** It then knows the primary only from the restored keys. */
   readonly restartsStandby?: true;
+  readonly logsIn?: true;
 }
 
 const SYNCHRONOUS: Situation = { settings: { synchronous_mode: true } };
@@ -40,6 +42,8 @@ describe.each([
   let primary: PatroniNode;
   let standby: PatroniNode;
   let store: string;
+  /** The flags of etcd-warden for a cluster with authentication. */
+  let login: string[];
 
   beforeAll(async () => {
     root = temporaryDirectory('patroni', tmpdir());
@@ -51,7 +55,8 @@ describe.each([
     for (const name of readdirSync(join(root, 'tmp'))) removeDirectory(join(root, 'tmp', name));
   });
 
-  const read = (key: string): Promise<string> => etcd.etcdctl(['get', `/service/demo/${key}`, '--print-value-only']);
+  const read = (key: string): Promise<string> =>
+    etcd.etcdctl(['get', `/service/demo/${key}`, '--print-value-only', ...(login.length > 0 ? ['--user', 'root:secret'] : [])]);
   const untilKeyNames = (key: string, node: PatroniNode): Promise<void> =>
     node.until(`in the key ${key}`, async () => (await read(key)).includes(node.name));
   const untilReplicated = (): Promise<void> =>
@@ -60,11 +65,20 @@ describe.each([
       return isStreaming && (await read(`members/${standby.name}`)).includes('"running"');
     });
 
-  async function startNodes({ settings = {} }: Situation): Promise<void> {
+  async function enableAuthentication(): Promise<string[]> {
+    for (const line of ['user add root:secret', 'user grant-role root root', 'auth enable']) await etcd.etcdctl(line.split(' '));
+    const file = join(root, 'tmp', 'password');
+    writeFileSync(file, 'secret', { mode: 0o600 });
+    return ['--user', 'root', '--password-file', file];
+  }
+
+  async function startNodes({ settings = {}, logsIn }: Situation): Promise<void> {
     etcd = await startCluster({ minor: '3.6' });
     store = mkdtempSync(join(root, 'tmp', 'store'));
-    primary = await createPatroniNode(root, 'pg1', etcd.endpoints[0]!, settings);
-    standby = await createPatroniNode(root, 'pg2', etcd.endpoints[0]!, settings);
+    login = logsIn ? await enableAuthentication() : [];
+    const credentials = logsIn ? { username: 'root', password: 'secret' } : {};
+    primary = await createPatroniNode(root, 'pg1', etcd.endpoints[0]!, settings, credentials);
+    standby = await createPatroniNode(root, 'pg2', etcd.endpoints[0]!, settings, credentials);
     primary.start();
     await primary.until('the primary', async () => /^\d+\s*$/.test(await read('initialize')) && (await primary.isWritable()));
     await primary.sql('create table t (v text)');
@@ -85,7 +99,7 @@ describe.each([
       await switchOver('--scheduled', TOMORROW);
       await untilKeyNames('failover', standby);
     }
-    const backup = await runInProcess(['backup', '--endpoints', etcd.endpoints[0]!, '--to', store]);
+    const backup = await runInProcess(['backup', '--endpoints', etcd.endpoints[0]!, '--to', store, ...login]);
     expect(backup.code, backup.stderr).toBe(0);
     if (situation.switchover === 'since the backup') {
       await switchOver();
@@ -106,15 +120,20 @@ describe.each([
     else await primary.until('demoted', async () => (await primary.sql('select pg_is_in_recovery()')) === 't');
   }
 
-  /** @returns the output of the restore, in one line */
-  async function restore(...flags: string[]): Promise<string> {
+  /** @returns the printed command that ends the wait, if any */
+  async function restore(...flags: string[]): Promise<string | undefined> {
     const [member] = etcd.members;
     const target = ['--platform', 'plain', '--data-dir', member!.dataDir, '--member', 'm1', '--initial-cluster', `m1=${member!.peer}`];
     const source = ['--latest', '--from', store, '--endpoints', member!.endpoint];
     const { code, stdout, stderr } = await runInProcess(['restore', ...source, ...target, '--replace', ...flags]);
     expect(code, stderr).toBe(0);
     await member!.restart();
-    return (stderr + stdout).replaceAll(/\s+/g, ' ');
+    return /^ +etcdctl (.* del .*)$/m.exec(stdout)?.[1];
+  }
+
+  async function endWait(etcdctlArgs: string | undefined): Promise<void> {
+    expect(etcdctlArgs).toBeDefined();
+    await run('sh', ['-c', `"$0" ${etcdctlArgs}`, program('etcdctl', '3.6')]);
   }
 
   /** Lets a node reach etcd, starts it if needed, and waits until it leads, or has twice declined to. */
@@ -137,28 +156,42 @@ describe.each([
     test.each(SITUATIONS)('no row is lost with %s', async (_name, situation) => {
       await loseEtcd(situation);
       if (situation.restartsStandby) await standby.kill();
-      await restore();
+      const deletion = await restore();
       for (const node of first === 'standby' ? [standby, primary] : [primary, standby]) await connect(node);
+      // Only a primary that has stayed writable needs no operator.
+      const isWritable = situation.settings?.failsafe_mode === true;
+      expect((await read('leader')).trim()).toBe(isWritable ? primary.name : '');
+      if (!isWritable) await endWait(deletion);
       expect(await readRowsOfLeader()).toBe(ROWS);
     });
   });
 
-  test('if the last primary is down, no row is lost in the order that the restore prints', async () => {
+  test('after a power cut, a lagging standby waits for the primary', async () => {
     await loseEtcd(SYNCHRONOUS);
     for (const node of [primary, standby]) await node.kill();
-    const output = await restore();
-    expect(output).toContain('if its last primary is down, stop its standbys before etcd starts');
-    expect(output).toContain('start its last primary first');
-    for (const node of [primary, standby]) await connect(node);
+    const deletion = await restore();
+    for (const node of [standby, primary]) await connect(node);
+    await endWait(deletion);
     expect(await readRowsOfLeader()).toBe(ROWS);
   });
 
-  test('that order is needed: a running standby does not wait for a primary that is down', async () => {
+  test('the marker is needed: without it, a standby does not wait for a primary that is down', async () => {
     await loseEtcd({});
     await primary.kill();
-    await restore();
+    await restore('--without', '/service/demo/status');
     await connect(standby);
     expect(await readRowsOfLeader()).toBe('0');
+  });
+
+  test('with a password, Patroni leads again after the restart that the restore prints', async () => {
+    await loseEtcd({ logsIn: true });
+    const deletion = await restore(...login);
+    for (const node of [standby, primary]) {
+      await node.kill();
+      await connect(node);
+    }
+    await endWait(`${deletion} --password secret`);
+    expect(await readRowsOfLeader()).toBe(ROWS);
   });
 
   test('the omission is needed: with the old key sync, the standby ignores that the primary is ahead', async () => {

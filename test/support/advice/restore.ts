@@ -5,7 +5,7 @@ import { type PrintedPlan, shellWith } from '../restore/follow-plan.ts';
 import type { World } from './world.ts';
 
 /** The driver's clients are the only ones, and old directories are kept for a few days. */
-const SKIPPED_STEPS = new Set(['stop-clients', 'start-clients', 'restart-logins', 'restart-caches', 'clean-up']);
+const SKIPPED_STEPS = new Set(['stop-clients', 'start-clients', 'restart-logins', 'restart-caches', 'elect-patroni', 'clean-up']);
 
 /**
  * @param line the command that prints the plan

@@ -38,7 +38,13 @@ export interface PatroniNode extends AsyncDisposable {
 }
 
 /** @param settings the dynamic configuration, which the first node writes to etcd */
-export async function createPatroniNode(root: string, name: string, etcd: string, settings: object): Promise<PatroniNode> {
+export async function createPatroniNode(
+  root: string,
+  name: string,
+  etcd: string,
+  settings: object,
+  credentials: object,
+): Promise<PatroniNode> {
   const home = `/tmp/${basename(mkdtempSync(join(root, 'tmp', name)))}`;
   const [apiPort, port] = await freePorts(2);
   const link = await startTcpProxy(etcd);
@@ -48,7 +54,7 @@ export async function createPatroniNode(root: string, name: string, etcd: string
     name,
     watchdog: { mode: 'off' },
     restapi: addressOf(apiPort),
-    etcd3: { hosts: `127.0.0.1:${link.port}`, use_proxies: true },
+    etcd3: { hosts: `127.0.0.1:${link.port}`, use_proxies: true, ...credentials },
     bootstrap: {
       // No test waits for a lease to expire, and a busy host must not let one expire.
       dcs: { ttl: 120, loop_wait: 2, retry_timeout: 8, maximum_lag_on_failover: 2 ** 20, ...settings },

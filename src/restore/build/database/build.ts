@@ -11,6 +11,8 @@ import { readNearestFreeBytes } from '../../../disk/free-space.ts';
 import { refused, WardenError } from '../../../errors.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
 import { inspectScratch } from '../../../inspect/scratch.ts';
+import { keyOf } from '../../../mvcc/key-value.ts';
+import { WAIT_LEASE, WAIT_LEASE_TTL } from '../../../mvcc/patroni.ts';
 import { copyBucket } from '../../../mvcc/records.ts';
 import { writeLeases } from '../../../mvcc/leases.ts';
 import type { Scratch, ScratchFile } from '../../../mvcc/scratch.ts';
@@ -149,8 +151,10 @@ async function build(
     const edits = await clusterEdits(db, { cluster, minor, compacted }, signal);
     for (const { name, entries } of edits) await writer.smallBucket(name, entries);
     const done = new Set(['key', ...edits.map(({ name }) => name)]);
-    if (orphans !== undefined) {
-      await writeLeases(writer, db, new Map(Array.from(orphans.leases, (id) => [id, 0n])), signal);
+    const addedLeases = new Map(Array.from(orphans?.leases ?? [], (id) => [id, 0n]));
+    if (selection.markers.length > 0) addedLeases.set(WAIT_LEASE, WAIT_LEASE_TTL);
+    if (addedLeases.size > 0) {
+      await writeLeases(writer, db, addedLeases, signal);
       done.add('lease');
     }
     for (const name of await db.bucketKeys(signal)) if (!done.has(name.toString())) await copyBucket(writer, db, name, signal);
@@ -184,6 +188,7 @@ async function build(
     orphanedLeases: orphans?.keys ?? 0,
     leftOutKeys: copied.leftOutKeys,
     omittedLeaderKeys: copied.omittedLeaderKeys,
+    waitingKeys: selection.markers.map(({ value }) => keyOf(value)),
     unmatched: copied.unmatched,
     builder: 'native',
   };

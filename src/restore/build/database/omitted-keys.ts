@@ -1,7 +1,8 @@
 /** Recognizes the leader keys that a restore omits, and samples keys for its report. */
 import { compareBytes } from '../../../boltdb/page.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
-import { plural } from '../../../util/words.ts';
+import { plural, shortList } from '../../../util/words.ts';
+import type { BuiltDatabase } from '../types.ts';
 
 // Recognizes the leader keys that a restore omits: those that decide an election of Patroni. With their old values, it
 // promotes a node although another is ahead. Pure.
@@ -10,6 +11,7 @@ import { plural } from '../../../util/words.ts';
 
 export const INITIALIZE = Buffer.from('/initialize');
 export const FAILOVER = Buffer.from('/failover');
+export const STATUS = Buffer.from('/status');
 const LEADER_KEYS = [Buffer.from('/leader'), Buffer.from('/sync'), FAILOVER];
 
 /** A screen names this many leader keys. */
@@ -28,17 +30,27 @@ export function isSystemIdentifier(value: Buffer): boolean {
   return /^\d+$/.test(value.toString('latin1'));
 }
 
-export function isLeaderKey(scopes: ReadonlySet<string>, bytes: Buffer, from = 0, to = bytes.length): boolean {
+export function isLeaderKey(scopes: Pick<ReadonlySet<string>, 'has'>, bytes: Buffer, from = 0, to = bytes.length): boolean {
   return LEADER_KEYS.some((name) => {
     const prefix = prefixBefore(name, bytes, from, to);
     return prefix !== undefined && scopes.has(prefix);
   });
 }
 
-/** @returns undefined if the build has omitted none */
-export function omittedLeadersText(omitted: KeySample | undefined): string | undefined {
-  if (omitted === undefined || omitted.size === 0) return undefined;
-  return `omitted the leader ${plural(omitted.size, 'key', 'keys')} ${omitted.text(LEADER_KEYS_ON_SCREEN)}`;
+/** Says what a build has done with the keys of Patroni. */
+export function patroniLinesOf({ omittedLeaderKeys: omitted, waitingKeys = [] }: BuiltDatabase): string[] {
+  const lines: string[] = [];
+  if (omitted !== undefined && omitted.size > 0)
+    lines.push(`omitted the leader ${plural(omitted.size, 'key', 'keys')} ${omitted.text(LEADER_KEYS_ON_SCREEN)}`);
+  if (waitingKeys.length > 0) lines.push(`Patroni promotes no node until you delete ${keysText(waitingKeys)}`);
+  return lines;
+}
+
+export function keysText(keys: readonly Buffer[]): string {
+  return shortList(
+    keys.map((key) => displayKey(key)),
+    LEADER_KEYS_ON_SCREEN,
+  );
 }
 
 /** Counts keys, and keeps the first of them. */

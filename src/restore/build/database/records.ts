@@ -7,11 +7,13 @@ import type { ScannedLeaf, LeafGroup } from '../../../mvcc/integrity-scan/types.
 import { keyOf, parseKeyValue } from '../../../mvcc/key-value.ts';
 import { isKubernetesKey } from '../../../mvcc/kubernetes.ts';
 import { readLeaseIds } from '../../../mvcc/leases.ts';
+import { PatroniScopes } from '../../../mvcc/patroni.ts';
 import { openRecords, type RawRecord } from '../../../mvcc/records.ts';
 import { isTombstone, mainOf } from '../../../mvcc/revision.ts';
 import { liveRecords, requireRevision } from '../../../mvcc/state.ts';
 import { release } from '../../../store/release-buffer.ts';
-import { INITIALIZE, isLeaderKey, isSystemIdentifier, KeySample, MAX_LEADER_KEYS, prefixBefore } from './omitted-keys.ts';
+import { buildMarkerRecords } from './markers.ts';
+import { INITIALIZE, isLeaderKey, isSystemIdentifier, KeySample, MAX_LEADER_KEYS, prefixBefore, STATUS } from './omitted-keys.ts';
 import type { Content } from '../types.ts';
 import { HOST_ORDER } from './file.ts';
 import { mustCompact } from './revision-bump.ts';
@@ -24,7 +26,9 @@ export interface Selection {
   readonly only: readonly Buffer[];
   readonly without: readonly Buffer[];
   /** The scopes of Patroni whose leader keys are omitted. */
-  readonly scopes: ReadonlySet<string>;
+  readonly scopes: PatroniScopes;
+  /** The records that follow all others, and replace the key `status` of their scopes. */
+  readonly markers: readonly RawRecord[];
   readonly everything: boolean;
 }
 
@@ -45,8 +49,10 @@ export async function select(content: Content, verified: Verified, signal: Abort
   const { only, without, revision = head.revision } = content;
   requireRevision(head, revision);
   const live = excludesKeys(content) || mustCompact(content);
-  const scopes = content.leaderKeys === 'omit' ? await findScopes(verified, revision, signal) : new Set<string>();
-  return { revision, live, only, without, scopes, everything: !live && revision === head.revision };
+  const scopes = new PatroniScopes(content.leaderKeys === 'omit' ? await findScopes(verified, revision, signal) : []);
+  const records = readSelectedRecords(verified, { revision, live: false }, signal);
+  const markers = scopes.size === 0 ? [] : await buildMarkerRecords(records, scopes, (key) => isWanted(key, content));
+  return { revision, live, only, without, scopes, markers, everything: !live && revision === head.revision };
 }
 
 async function findScopes(verified: Verified, revision: bigint, signal: AbortSignal): Promise<Set<string>> {
@@ -111,6 +117,8 @@ class RecordCopier {
   /** With prefixes, only the last record of each key is read. */
   #leftOutKeys = 0;
   readonly #omittedLeaderKeys = new KeySample(MAX_LEADER_KEYS);
+  /** The prefixes of the scopes that get a marker. */
+  readonly #marked: ReadonlySet<string | undefined>;
   #kubernetes = false;
   #unmatched: readonly Buffer[];
   /** Only little-endian leaves are passed here. */
@@ -119,12 +127,19 @@ class RecordCopier {
   constructor(selection: Selection, bucket: BucketWriter) {
     this.#selection = selection;
     this.#bucket = bucket;
+    this.#marked = new Set(selection.markers.map(({ value }) => prefixBefore(STATUS, keyOf(value))));
     this.#unmatched = [...selection.only, ...selection.without];
     this.#filtered = hasPrefixes(selection) || selection.scopes.size > 0;
     this.#hash.update(Buffer.from('key'));
   }
 
   async end(): Promise<CopiedRecords> {
+    for (const { key, value } of this.#selection.markers) {
+      const both = Buffer.concat([key, value]);
+      this.#hash.update(both);
+      this.#count += 1;
+      await this.#bucket.add(both, 0, key.length, value.length);
+    }
     await this.#bucket.end();
     return {
       count: this.#count,
@@ -235,8 +250,8 @@ class RecordCopier {
 
   #leaveOut(record: Buffer): void {
     const key = keyOf(record);
-    if (isWanted(key, this.#selection)) this.#omittedLeaderKeys.add(key);
-    else this.#leftOutKeys += 1;
+    if (!isWanted(key, this.#selection)) this.#leftOutKeys += 1;
+    else if (isLeaderKey(this.#selection.scopes, key)) this.#omittedLeaderKeys.add(key);
   }
 
   /** @param at start of the record's KeyValue message, which ends at `end` */
@@ -253,6 +268,7 @@ class RecordCopier {
       this.#unmatched = this.#unmatched.filter((prefix) => !startsWithAny(bytes, from, to, [prefix]));
     if (this.#filtered && !isWantedAt(bytes, from, to, this.#selection)) return false;
     if (this.#filtered && isLeaderKey(this.#selection.scopes, bytes, from, to)) return false;
+    if (this.#marked.size > 0 && this.#marked.has(prefixBefore(STATUS, bytes, from, to))) return false;
     this.#kubernetes ||= isKubernetesKey(bytes, from, to);
     return true;
   }
