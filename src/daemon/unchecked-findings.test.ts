@@ -47,6 +47,7 @@ const HIDDEN_WITHOUT_VOTER = except(ABOUT_ETCD, {
     'corrupt-alarm',
     'leader-changes',
     'leader-changed',
+    'patroni-waiting',
     'writes-left-behind',
     'generation-unaccepted',
     'backups-stopped',

@@ -46,6 +46,6 @@ export async function checkPatroni(
   // Other clusters do not need the modules of a plan.
   const { electionStep } = await import('../restore/plan/clients.ts');
   const { title, commands, notes, decision } = electionStep(keys, (...args) => etcdctl(cluster, ...args));
-  const measured = `since a restore, Patroni promotes no node until an operator deletes ${shortList(keys, MAX_NAMED_KEYS)}`;
+  const measured = `no node is promoted until you delete ${shortList(keys, MAX_NAMED_KEYS)}`;
   return { findings: [{ code: 'patroni-waiting', measured, steps: [{ title, commands, notes, decision }] }], isChecked: true };
 }

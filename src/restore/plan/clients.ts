@@ -128,7 +128,7 @@ export function electionStep(keys: readonly string[], etcdctlOf: Etcdctl | undef
     notes: [
       READ_ONLY_NOTE,
       // The keys of the members return with their leases.
-      "trust that list only after etcd has run for Patroni's ttl, 30 s by default: it starts as that of the backup",
+      "first let etcd run for Patroni's ttl, 30 s by default: until then, that list can show nodes that are down",
       ...(etcdctlOf === undefined ? ['add the endpoints and the credentials of the cluster'] : []),
       ...(remaining > 0 ? [`then \`etcd-warden status\` prints the commands for ${remaining} more`] : []),
     ],

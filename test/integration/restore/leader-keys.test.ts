@@ -182,10 +182,7 @@ test('a real etcd lacks the leader keys of a backup, but the data of a member an
     const deletions = plan.steps.find(({ name }) => name === 'elect-patroni')!.commands;
     expect(deletions).toEqual([expect.stringMatching(/ del -- -x\/status$/), expect.stringMatching(/ del \/app\/status$/)]);
     const report = async (...args: string[]) => (await runInProcess([...args, '--endpoints', cluster.endpoints[0]!])).stdout;
-    for (const args of [
-      ['status', '--cluster-only'],
-      ['doctor', '--only', 'members'],
-    ]) {
+    for (const args of [['status', '--cluster-only'], ['doctor']]) {
       const screen = await report(...args);
       for (const deletion of deletions) expect(screen).toContain(deletion);
     }

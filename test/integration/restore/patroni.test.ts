@@ -194,6 +194,26 @@ describe.each([
     expect(await readRowsOfLeader()).toBe(ROWS);
   });
 
+  test('with kept keys and a password, the primary leads again if it restarts while the standby is stopped', async () => {
+    await loseEtcd({ ...SYNCHRONOUS, logsIn: true });
+    expect(await restore('--keep-leader-keys', ...login)).toBeUndefined();
+    for (const node of [standby, primary]) await node.kill();
+    for (const node of [primary, standby]) await connect(node);
+    expect(await readRowsOfLeader()).toBe(ROWS);
+  });
+
+  test('a manual failover elects a primary that the restored key failsafe does not list', async () => {
+    await loseEtcd({ settings: { failsafe_mode: true } });
+    await primary.kill();
+    const deletion = await restore();
+    const { [primary.name]: _joinedLater, ...others } = JSON.parse(await read('failsafe')) as Record<string, string>;
+    await etcd.etcdctl(['put', '/service/demo/failsafe', JSON.stringify(others)]);
+    for (const node of [standby, primary]) await connect(node);
+    await endWait(deletion);
+    await primary.patronictl('failover', '--candidate', primary.name, '--force');
+    expect(await readRowsOfLeader()).toBe(ROWS);
+  });
+
   test('the omission is needed: with the old key sync, the standby ignores that the primary is ahead', async () => {
     await loseEtcd(SYNCHRONOUS);
     await restore('--keep-leader-keys', '--without', '/service/demo/leader');
