@@ -714,6 +714,15 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: the member list has an outdated peer URL'
           description: The member list has an outdated peer URL. Members connect to the URLs in the member list, which etcd's settings do not change. The member receives no snapshot, and two such members cannot reach each other.
           runbook: docs/reference/findings.md#peer-url-stale
+      - alert: EtcdDoctorPatroniWaiting
+        expr: max by (cluster) (etcd_warden_finding{code="patroni-waiting"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: Patroni waits for an operator after a restore'
+          description: Patroni waits for an operator after a restore. A restore marks Patroni's key `status`, so that no node is promoted before the one with the newest data is back. PostgreSQL stays read-only until that key is deleted.
+          runbook: docs/reference/findings.md#patroni-waiting
       - alert: EtcdDoctorRemovedMember
         expr: max by (cluster) (etcd_warden_finding{code="removed-member"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
