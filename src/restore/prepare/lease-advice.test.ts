@@ -5,7 +5,7 @@ const BACKUP: LeaseRequest = { keepsLeaderKeys: false, isMemberData: false, hasH
 
 async function adviceFor(
   keys: readonly string[],
-  { without = [] as string[], request = BACKUP, values = {} as Record<string, string> } = {},
+  { without = [], request = BACKUP, values = {} }: { without?: string[]; request?: LeaseRequest; values?: Record<string, string> } = {},
 ): Promise<LeaseAdvice> {
   const found = new FoundKeys((key) => !without.includes(String(key)));
   for (const key of [...keys, ...Object.keys(values)].toSorted()) {
