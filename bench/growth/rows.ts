@@ -69,6 +69,7 @@ export const ROWS: readonly Row[] = [
     'keys SNAPSHOT',
     'get FIRST -n shop --yaml',
     { call: 'get latest /app/missing', exitCodes: [10] },
+    { call: 'undelete /app/ --prefix --revision 1 --dry-run', exitCodes: [0, 10] },
     'diff FIRST latest --summary',
     'diff FIRST latest -n shop',
     'import SNAPSHOT',

@@ -22,6 +22,8 @@ export interface SnapshotChunk {
   readonly version?: string | undefined;
 }
 
+type SnapshotWriter = Pick<ArchiveWriter, 'write' | 'digest'>;
+
 export interface ReceiveOptions {
   readonly signal: AbortSignal;
   /** Receives the database size before the first write, and may throw if there is not enough disk space. */
@@ -44,7 +46,7 @@ export interface ReceivedSnapshot {
  */
 export async function writeSnapshotStream(
   batches: AsyncIterable<readonly SnapshotChunk[]>,
-  writer: ArchiveWriter,
+  writer: SnapshotWriter,
   options: ReceiveOptions,
 ): Promise<ReceivedSnapshot> {
   const trailer = Buffer.alloc(TRAILER_LENGTH);
@@ -85,7 +87,7 @@ export async function writeSnapshotStream(
 }
 
 async function verifyAndWriteTrailer(
-  writer: ArchiveWriter,
+  writer: SnapshotWriter,
   total: number | undefined,
   received: number,
   trailer: Buffer,

@@ -23,6 +23,12 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
   ],
   'Restore data:': [
     {
+      name: 'undelete',
+      arguments: '[key] [name]',
+      summary: 'bring back deleted keys or Kubernetes objects',
+      load: () => import('./commands/inspect/undelete.ts'),
+    },
+    {
       name: 'restore',
       arguments: '[source]',
       summary: 'restore data directories, or print a restore plan',

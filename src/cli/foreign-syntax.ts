@@ -100,6 +100,7 @@ const COMMAND_FLAG_ADVICE: Readonly<Record<string, Readonly<Record<string, strin
     prefix: `to list the keys, ${KEYS_BY_PREFIX}; to write them back to the cluster, use --put-prefix`,
     'print-value-only': 'use --raw',
   },
+  undelete: { rev: 'use --revision', 'put-prefix': 'use --prefix' },
   keys: { rev: REVISION, prefix: PREFIX_ARGUMENT, 'keys-only': 'omit this flag: `keys` prints no values' },
   diff: { prefix: PREFIX_ARGUMENT },
   changes: { prefix: PREFIX_ARGUMENT, rev: 'use --since with a time or a duration' },

@@ -101,6 +101,7 @@ const TRAITS = {
   },
   export: { etcd: 'on-request', stores: 'from', tasks: ['restore'] },
 
+  undelete: { etcd: 'required', stores: 'from' },
   get: { etcd: 'on-request', stores: 'from', requestsEtcd: (call) => call.args[0] === 'live' || hasAny(call, '--put', '--put-prefix') },
   diff: { etcd: 'on-request', stores: 'from', requestsEtcd: ({ args }) => args.slice(0, 2).includes('live') },
   changes: { etcd: 'consulted', stores: 'from' },

@@ -150,7 +150,13 @@ test('--replace without --data-dir is refused before anything is written, and pr
   expect(await readKeys()).toBe(KEYS);
 });
 
-const KEYS_CASE = { page: 'docs/guides/keys.md', heading: 'Restore individual keys' };
+test("undelete brings deleted keys back from etcd's history", async () => {
+  await deleteKeys();
+  for (const line of readCommands('README.md', '**[Undelete]')) await type(line);
+  expect(await readKeys()).toBe(KEYS);
+});
+
+const KEYS_CASE = { page: 'docs/guides/keys.md', heading: 'Revert an overwritten key' };
 const RESTORE_CASE = { page: 'docs/guides/restore.md', heading: 'One member' };
 
 test.each(variants([KEYS_CASE], [RESTORE_CASE]))('$heading in $page brings a deleted key back', async ({ page, heading }) => {

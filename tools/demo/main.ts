@@ -176,13 +176,12 @@ async function writeUntilRejected(cluster: Cluster): Promise<number> {
 
 /** Recovers a deleted key without a restore, and without downloading a complete backup. */
 async function demoKeyRecovery(cluster: Cluster, daemon: DaemonProcess, config: DemoConfig, signal: AbortSignal): Promise<void> {
-  printTitle('An operator deletes the wrong key, and recovers it from a backup without restoring the cluster');
+  printTitle('An operator deletes the wrong key, and gets it back without restoring the cluster');
   await cluster.etcdctl(['put', SETTINGS, '{"replicas":3,"image":"shop:1.4"}']);
   const id = await holdNewBackup(daemon, config, signal);
   await cluster.etcdctl(['del', SETTINGS]);
   printLine(`etcdctl del ${SETTINGS}`);
-  await show(['get', id, SETTINGS], config, signal);
-  await show(['get', id, SETTINGS, '--put', '--yes'], config, signal);
+  await show(['undelete', SETTINGS, '--yes'], config, signal);
   await show(['diff', id, 'live', '/shop/'], config, signal);
 }
 

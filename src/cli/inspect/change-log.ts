@@ -14,7 +14,7 @@ import type { KeyValue } from '../../mvcc/key-value.ts';
 import type { Revision } from '../../mvcc/revision.ts';
 import { printNote } from '../output/terminal.ts';
 import { storesNamed, withCatalog, withChangeStores } from '../selection.ts';
-import type { CommandResult } from '../command.ts';
+import type { CommandResult, Invocation } from '../command.ts';
 import type { ChangesInvocation } from './flags.ts';
 import { namesBuiltInKind, resolveRanges, type Target } from './objects.ts';
 import { type InspectedSnapshot, keyJson, type Sources, withSnapshot } from './shared.ts';
@@ -160,7 +160,7 @@ async function resolveObjectMatcher(
 type Matcher = (record: { readonly key: Buffer; readonly value: Buffer }) => boolean;
 
 /** Parses `--since`, which is a time or a duration before now. */
-export function sinceOption(invocation: ChangesInvocation): number | undefined {
+export function sinceOption(invocation: Invocation<[readonly ['--since <time>', string]]>): number | undefined {
   const text = invocation.options.since;
   if (text === undefined) return undefined;
   const nowMs = invocation.context.now().getTime();

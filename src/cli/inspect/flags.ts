@@ -1,5 +1,5 @@
 import type { Invocation } from '../command.ts';
-import { AT, FROM_STORE } from '../flags.ts';
+import { AT, FROM_STORE, YES } from '../flags.ts';
 
 const SELECTION = [
   'Which keys:',
@@ -48,6 +48,28 @@ export const GET_FLAGS = [
   ],
 ] as const;
 
+export const UNDELETE_FLAGS = [
+  'Which keys:',
+  ['--prefix', 'undelete the keys that start with <key>'],
+  ['--revision <revision>', 'undo all deletions from this revision on, or those in a range such as 120-180 (default: the newest deletion)'],
+  ['--since <time>', 'undo all deletions after this time, such as 2026-11-22T10:00Z or 2h; times come from the change log and the backups'],
+  ['-n, --namespace <name>', 'select Kubernetes objects in this namespace (default: default)'],
+  ['-A, --all-namespaces', 'select Kubernetes objects in all namespaces'],
+  ['--etcd-prefix <prefix>', 'if several API servers share this etcd: select the objects of the one with this prefix'],
+  ['--base64-key', 'the key or prefix is base64-encoded'],
+  'Restoring keys:',
+  ['--dry-run', 'only show what would change, and list all keys'],
+  YES,
+  SHOW_SECRETS,
+  ['--with-lease', 'attach the keys to their old lease, if it still exists (default: skip keys that had a lease)'],
+  ['--without-lease', 'write keys that had a lease without it, so that they never expire'],
+  ['--accept-cluster', 'allow values from a backup of a different cluster'],
+  'Kubernetes:',
+  ['--encryption-config <path>', "decrypt with this EncryptionConfiguration (default: that of this host's API server)"],
+  ['--kubernetes', 'write the stored bytes of Kubernetes objects to etcd, instead of printing the pipe to kubectl'],
+  ['--accept-unreadable', 'with --kubernetes: write values that the API server cannot decrypt, which breaks every list of their kind'],
+] as const;
+
 export const KEYS_FLAGS = [
   ['--summary', 'show sizes for each prefix instead of the keys'],
   ...LEVELS,
@@ -79,6 +101,7 @@ export const DIFF_FLAGS = [
 ] as const;
 
 export type GetInvocation = Invocation<typeof GET_FLAGS>;
+export type UndeleteInvocation = Invocation<typeof UNDELETE_FLAGS>;
 export type KeysInvocation = Invocation<typeof KEYS_FLAGS>;
 export type HistoryInvocation = Invocation<typeof HISTORY_FLAGS>;
 export type ChangesInvocation = Invocation<typeof CHANGES_FLAGS>;

@@ -2,12 +2,11 @@
 import { join, resolve } from 'node:path';
 import type { Backup } from '../../catalog/types.ts';
 import type { DiffSide } from '../../inspect/diff.ts';
-import { displayKey } from '../../inspect/display/text.ts';
 import { fillsPrefix, Keyring, type UnreadableGroup } from '../../inspect/keyring.ts';
 import type { Owner, SecretPlace } from '../../inspect/objects/owners.ts';
 import { REGISTRY } from '../../kubernetes/resources.ts';
 import { completeCommand } from '../../suggest/complete.ts';
-import { listText, shortList } from '../../util/words.ts';
+import { shortList } from '../../util/words.ts';
 import { command, optionalFlag } from '../../util/quote.ts';
 import { flagOf } from '../command.ts';
 import { clusterSettings, settingsForFile } from '../selection.ts';
@@ -38,9 +37,14 @@ export function getCommand(invocation: GetInvocation, variant: GetVariant): stri
 }
 
 /** Returns the pipe that creates the objects. */
-export function applyCommand(invocation: GetInvocation, variant: GetVariant, encryptionConfig = givenKeysOf(invocation)): string {
+export function applyCommand(
+  invocation: GetInvocation,
+  variant: GetVariant & { readonly onlyCreates?: boolean },
+  encryptionConfig = givenKeysOf(invocation),
+): string {
   const action = ['--yaml', '--show-secrets', ...optionalFlag('--encryption-config', encryptionConfig)];
-  return `${getCommand(invocation, { ...variant, action })} | kubectl apply --server-side -f -`;
+  const kubectl = variant.onlyCreates === true ? 'kubectl create -f -' : 'kubectl apply --server-side -f -';
+  return `${getCommand(invocation, { ...variant, action })} | ${kubectl}`;
 }
 
 /** Returns the command that writes the stored bytes of Kubernetes objects. */
@@ -61,11 +65,21 @@ export function unsignedCommand(invocation: GetInvocation): string {
   return getCommand(invocation, { action: [...actionArgs(invocation), '--accept-unsigned'] });
 }
 
-/** Says what a suggested --put-prefix writes besides the deleted keys. */
-export function overwriteText({ options }: GetInvocation, revision: bigint, examples: readonly Buffer[] = []): string {
-  if (options.onlyMissing === true) return 'That leaves the existing keys as they are';
-  const names = examples.length === 0 ? '' : `, such as ${listText(examples.map((key) => displayKey(key)))}`;
-  return `That also overwrites the keys with this prefix that have changed since revision ${revision}${names}, unless you add --only-missing`;
+/** Returns the `undelete` for the keys or objects of the current command, or for another target. */
+export function undeleteCommand(
+  invocation: GetInvocation,
+  target: readonly string[] = targetArgs(invocation),
+  more: readonly string[] = [],
+): string {
+  const { options, context } = invocation;
+  const prefixFlag = options.putPrefix === true ? ['--prefix'] : [];
+  const permissions = isPut(invocation) ? givenSwitches(invocation, ['withLease', 'withoutLease', 'kubernetes']) : [];
+  const line = command('etcd-warden', 'undelete', ...target, ...prefixFlag, ...permissions, ...more);
+  return completeCommand(line, context.flagsFor ?? (() => []));
+}
+
+export function undeleteHint(invocation: GetInvocation, target?: readonly string[], more?: readonly string[]): string {
+  return `to undo a deletion: \`${undeleteCommand(invocation, target, more)}\``;
 }
 
 /** Returns the flags of the current put, with all that it has accepted. */
@@ -178,5 +192,7 @@ export async function findOwnerAdvice(invocation: GetInvocation, key: Buffer, si
 
 export function putOwnerCommand(invocation: GetInvocation, owner: Owner, { registry, namespace }: SecretPlace): string {
   const isImplied = registry === REGISTRY && invocation.options.etcdPrefix === undefined;
-  return putCommand(invocation, [owner, '-n', namespace, ...(isImplied ? [] : ['--etcd-prefix', registry || '/'])], '--put');
+  const target = [owner, '-n', namespace, ...(isImplied ? [] : ['--etcd-prefix', registry || '/'])];
+  if (invocation.definition?.name !== 'undelete') return putCommand(invocation, target, '--put');
+  return completeCommand(command('etcd-warden', 'undelete', ...target, '--kubernetes'), invocation.context.flagsFor ?? (() => []));
 }

@@ -1,5 +1,4 @@
 /** Implements `get`: reads from a backup, a file or a point in time, and prints a key or an object. */
-import { periodOf } from '../../catalog/find.ts';
 import { asError, refused, usageError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
@@ -8,11 +7,9 @@ import { displayKey, isHarmless } from '../../inspect/display/text.ts';
 import { isSecret, showValue } from '../../inspect/display/value.ts';
 import { liveSide } from '../../inspect/live.ts';
 import { Instructions } from '../../inspect/objects/apply.ts';
-import { DEFAULT_NAMESPACE } from '../../inspect/objects/registry.ts';
 import { onlyKey } from '../../inspect/range.ts';
 import { chooseRevision, liveAt } from '../../inspect/revisions.ts';
 import type { KeyEntry } from '../../inspect/types.ts';
-import { REGISTRY } from '../../kubernetes/resources.ts';
 import type { KeyValue } from '../../mvcc/key-value.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { clusterOf } from '../../store/stores.ts';
@@ -22,7 +19,6 @@ import { firstGiven, flagOf, revisionOption, type CommandResult } from '../comma
 import { printNote } from '../output/terminal.ts';
 import { fields, verbatim } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
-import type { DeletionHints, NamespaceName } from './deletion-hints.ts';
 import type { GetInvocation } from './flags.ts';
 import {
   decrypts,
@@ -31,9 +27,11 @@ import {
   putCommand,
   type ShownData,
   targetArgs as typedTarget,
+  undeleteCommand,
+  undeleteHint,
   unsignedCommand,
 } from './get-command.ts';
-import { locate, type Located, missingObjectError, selectionFlags, type Target, targetOf } from './objects.ts';
+import { isNamespace, locate, type Located, missingObjectError, selectionFlags, type Target, targetOf } from './objects.ts';
 import { inspect } from './recovery-point.ts';
 import {
   type InspectedSnapshot,
@@ -47,6 +45,7 @@ import {
   snapshotJson,
   type Sources,
   valueJson,
+  type WrittenKeys,
 } from './shared.ts';
 
 const PUT_FLAGS = ['dryRun', 'yes', 'withLease', 'withoutLease', 'onlyMissing', 'kubernetes', 'acceptCluster', 'acceptUnreadable'] as const;
@@ -54,10 +53,10 @@ const SHOW_FLAGS = ['raw', 'full', 'yaml', 'asStored'] as const;
 
 export async function get(invocation: GetInvocation): Promise<CommandResult> {
   const { arguments: args, options, output } = invocation;
-  const put = isPut(invocation);
-  const misplaced = firstGiven(options, put ? SHOW_FLAGS : PUT_FLAGS);
-  if (misplaced !== undefined) throw usageError(`${misplaced} ${put ? 'does not work with' : 'also needs'} --put`);
-  if (options.acceptUnsigned === true && !put && !isForPipe(invocation))
+  const writes = isPut(invocation);
+  const misplaced = firstGiven(options, writes ? SHOW_FLAGS : PUT_FLAGS);
+  if (misplaced !== undefined) throw usageError(`${misplaced} ${writes ? 'does not work with' : 'also needs'} --put`);
+  if (options.acceptUnsigned === true && !writes && !isForPipe(invocation))
     throw usageError('--accept-unsigned also needs --put, --yaml, --as-stored or --raw');
   requireOneFormat(invocation);
   const targetArgs = args.slice(1);
@@ -81,13 +80,13 @@ export async function get(invocation: GetInvocation): Promise<CommandResult> {
       'warning',
     );
   if (args[0] === LIVE) {
-    if (!put) return getLive(invocation, target);
-    throw usageError('--put requires a backup, not the running cluster', 'etcd-warden get latest KEY --put');
+    if (!writes) return getLive(invocation, target);
+    throw usageError('--put requires a backup, not the running cluster', undeleteHint(invocation));
   }
   try {
     return await inspect(invocation, (opened, sources) => getStored(invocation, target, opened, sources));
   } catch (cause) {
-    if (put || !(cause instanceof WardenError) || cause.code !== 'not-signed') throw cause;
+    if (writes || !(cause instanceof WardenError) || cause.code !== 'not-signed') throw cause;
     const hint = `this data may be forged. To print it anyway, and review it before you use it: \`${unsignedCommand(invocation)}\``;
     throw new WardenError(cause.code, cause.message, { hint, cause });
   }
@@ -124,7 +123,7 @@ async function getLive(invocation: GetInvocation, target: Target): Promise<Comma
     if (found !== undefined) return await showKey(invocation, { ...found, key, at: revision, source: liveJson(revision), range }, data);
     const ofObject = await missingObjectError(located, side, source, signal);
     const atRevision = requested === undefined ? '' : ` at revision ${requested}`;
-    const hint = `a backup may contain it: \`${command('etcd-warden', 'get', 'latest', ...targetArgs)}\``;
+    const hint = `a backup may contain it: \`${command('etcd-warden', 'get', 'latest', ...targetArgs)}\`; ${undeleteHint(invocation)}`;
     throw ofObject ?? new WardenError('nothing-found', `the cluster has no key ${displayKey(key)}${atRevision}`, { hint });
   } catch (thrown) {
     const cause = asError(thrown);
@@ -147,10 +146,7 @@ interface StoredData extends ShownData {
   readonly at: bigint;
 }
 
-type LocatedKey = Extract<Located, { readonly key: Buffer }> & {
-  /** The argument, if it can be a plain key. */
-  readonly typedKey: Buffer | undefined;
-};
+type LocatedKey = Extract<Located, { readonly key: Buffer }>;
 
 async function getStored(invocation: GetInvocation, target: Target, opened: InspectedSnapshot, sources: Sources): Promise<CommandResult> {
   const { arguments: args, options, context } = invocation;
@@ -160,27 +156,26 @@ async function getStored(invocation: GetInvocation, target: Target, opened: Insp
   const keyring = await loadKeyring(invocation, sources);
   const data = { name, backup, keyring, side: keyring.decrypting(snapshotSide(directory, at)), opened, sources, at };
   context.progress({ step: 'find', message: `searching for ${displayKey(Buffer.from(args.slice(1).join(' ')))}` });
-  if (options.putPrefix === true && !target.certain) return putPrefix(invocation, target.key!, data);
+  if (options.putPrefix === true && !target.certain) return put(invocation, { key: target.key!, prefix: true }, data);
   if (target.selection !== undefined) directory.expect?.({});
   const located: Located =
     options.putPrefix === true ? { selection: target.selection! } : await locate(target, data.side, name, context.signal);
-  if (located.key !== undefined) return getKey(invocation, { ...located, typedKey: target.certain ? undefined : target.key }, data);
-  return (await import('./show-objects.ts')).printObjects(invocation, located.selection, data, await loadHints(invocation, data));
+  if (located.key !== undefined) return getKey(invocation, located, data);
+  return (await import('./show-objects.ts')).printObjects(invocation, located.selection, data);
 }
 
 async function getKey(invocation: GetInvocation, located: LocatedKey, data: StoredData): Promise<CommandResult> {
   const { options, context } = invocation;
-  const { opened, sources, at, name } = data;
+  const { opened, at, name } = data;
   const { directory, held } = opened;
   const { key } = located;
   const entry = await directory.find(key, context.signal);
   const revision = entry && liveAt(entry, at);
   if (entry === undefined || revision === undefined) throw await missingKeyError(invocation, located, entry, data);
-  if (isNamespace(located)) await noteNamespace(invocation, located, data);
-  if (options.put === true) {
-    await (await import('./later-changes.ts')).noteNewerValue(invocation, { key, prefix: false }, opened, sources);
-    return (await import('./put.ts')).putKeys(invocation, { ...opened, key, at, prefix: false, backups: sources.catalog?.backups ?? [] });
-  }
+  if (options.put === true) return put(invocation, { key, prefix: false }, data);
+  const isPlainView = !invocation.json && !isForPipe(invocation);
+  if (isNamespace(located) && isPlainView)
+    printNote(invocation.output, `to restore a deleted namespace with its objects: \`${undeleteCommand(invocation)}\``);
   // A hint may need further reads, which reuse the buffer.
   const value = Buffer.from(await directory.value(entry, revision, context.signal));
   // Those reads must not each scan a backup that has no key index.
@@ -189,86 +184,36 @@ async function getKey(invocation: GetInvocation, located: LocatedKey, data: Stor
   return showKey(invocation, { ...revision, key, value, modRevision: revision.main, at, source: snapshotJson(opened), range }, data);
 }
 
-async function putPrefix(invocation: GetInvocation, key: Buffer, data: StoredData): Promise<CommandResult> {
-  const { options, output } = invocation;
-  const { opened, sources, at } = data;
-  if (key.length === 0) printNote(output, 'the prefix is empty, so --put-prefix restores ALL keys of the backup', 'warning');
-  const isDeletionNamed = await (await import('./later-changes.ts')).noteNewerValue(invocation, { key, prefix: true }, opened, sources);
-  const hints = await loadHints(invocation, data);
-  async function onNothingToPut(): Promise<void> {
-    const hasChosenPoint = options.revision !== undefined || options.at !== undefined;
-    const lead = isDeletionNamed || hasChosenPoint ? undefined : await hints.findPrefix(key);
-    if (lead !== undefined) hints.print(lead);
-  }
-  try {
-    const task = { ...opened, key, at, prefix: true, backups: sources.catalog?.backups ?? [], onNothingToPut };
-    return await (await import('./put.ts')).putKeys(invocation, task);
-  } catch (error) {
-    const hasNoKeys = error instanceof WardenError && error.code === 'nothing-found';
-    throw hasNoKeys ? hints.explain(error, await hints.findPrefix(key)) : error;
-  }
+async function put(invocation: GetInvocation, keys: WrittenKeys, { opened, sources, at }: StoredData): Promise<CommandResult> {
+  if (keys.key.length === 0)
+    printNote(invocation.output, 'the prefix is empty, so --put-prefix restores ALL keys of the backup', 'warning');
+  await (await import('./later-changes.ts')).noteNewerValue(invocation, keys, opened, sources);
+  const { findStaleRefusal } = await import('./stale-put.ts');
+  return (await import('./put.ts')).putKeys(invocation, {
+    ...opened,
+    ...keys,
+    at,
+    backups: sources.catalog?.backups ?? [],
+    findRefusal: (plan, cluster) => findStaleRefusal(invocation, { ...keys, ...cluster, plan, opened, sources }),
+  });
 }
 
 async function missingKeyError(
   invocation: GetInvocation,
   located: LocatedKey,
   entry: KeyEntry | undefined,
-  data: StoredData,
+  { opened, sources, side, name, at }: StoredData,
 ): Promise<WardenError> {
-  const { signal } = invocation.context;
-  const { opened, sources, side, name, at } = data;
+  const { arguments: args, options, context } = invocation;
   const { key } = located;
-  const isTime = periodOf(invocation.arguments[0] ?? '') !== undefined;
-  if (isTime) await (await import('./later-changes.ts')).noteNewerValue(invocation, { key, prefix: false }, opened, sources);
-  const ofObject = entry === undefined ? await missingObjectError(located, side, name, signal) : undefined;
-  const error = ofObject ?? (await notFound(opened, key, entry, at, signal));
-  const hints = await loadHints(invocation, data);
-  const plainKey = entry === undefined ? await findPlainKey(located, data, signal) : undefined;
-  if (plainKey !== undefined) return hints.explain(error, await hints.findKey(plainKey));
-  const namespace = namespaceOf(located);
-  if (namespace !== undefined && isNamespace(located)) return hints.explain(error, (await hints.findNamespace(namespace))[0]);
-  const mayBePrefix = entry === undefined && opened.indexed && key.toString().endsWith('/');
-  const lead = (mayBePrefix ? await hints.findPrefix(key) : undefined) ?? (await hints.findKey(key));
-  // The object cannot be created without its namespace.
-  const [ofNamespace] =
-    namespace === undefined || lead === undefined ? [] : await hints.findNamespace(namespace, { showsRecreated: false });
-  if (ofNamespace?.kind === 'deleted') hints.print(ofNamespace);
-  return hints.explain(error, lead);
-}
-
-/** In data without Kubernetes, a name such as `services/web` is a plain key. */
-async function findPlainKey({ object, typedKey }: LocatedKey, { side }: StoredData, signal: AbortSignal): Promise<Buffer | undefined> {
-  if (object === undefined || typedKey === undefined) return undefined;
-  const { findApiServers } = await import('../../inspect/objects/registry.ts');
-  return (await findApiServers({}, side, signal)).length === 0 ? typedKey : undefined;
-}
-
-/** The deletion may be too recent for any backup or the change log, so the plain view always says how to restore. */
-async function noteNamespace(invocation: GetInvocation, located: LocatedKey, data: StoredData): Promise<void> {
-  const namespace = namespaceOf(located);
-  if (namespace === undefined) return;
-  const isPlainView = !invocation.json && firstGiven(invocation.options, ['raw', 'yaml', 'asStored', 'put']) === undefined;
-  const hints = await loadHints(invocation, data);
-  const leads = await hints.findNamespace(namespace, { isExport: !isPlainView, showsRecreated: isPlainView });
-  for (const lead of leads) if (lead.kind === 'deleted' || isPlainView) hints.print(lead);
-}
-
-function isNamespace({ object }: LocatedKey): boolean {
-  return object?.resource.kind === 'Namespace' && object.resource.group === '';
-}
-
-/** Returns the namespace that an object is, or is in. Kubernetes refuses to delete the default one. */
-function namespaceOf(located: LocatedKey): NamespaceName | undefined {
-  const { object, selection } = located;
-  const enclosing = object?.resource.namespaced === true ? selection?.namespace : undefined;
-  const name = isNamespace(located) ? selection?.name : enclosing;
-  return name === undefined || name === DEFAULT_NAMESPACE ? undefined : { registry: object?.resource.registry ?? REGISTRY, name };
-}
-
-/** The search loads the object decoder, which a plain key that exists does not need. */
-async function loadHints(invocation: GetInvocation, { opened, sources, keyring, at }: StoredData): Promise<DeletionHints> {
-  const { DeletionHints } = await import('./deletion-hints.ts');
-  return new DeletionHints(invocation, { ...opened, held: { ...opened.held, last: at } }, sources, keyring);
+  await (await import('./later-changes.ts')).noteNewerValue(invocation, { key, prefix: false }, opened, sources);
+  const ofObject = entry === undefined ? await missingObjectError(located, side, name, context.signal) : undefined;
+  const error = ofObject ?? (await notFound(opened, key, entry, at, context.signal));
+  const namesData = args[0] !== 'latest' || options.at !== undefined || options.revision !== undefined;
+  if (namesData) return error;
+  const mayBePrefix = entry === undefined && key.toString().endsWith('/');
+  const hint = `${error.hint}; ${undeleteHint(invocation, undefined, mayBePrefix ? ['--prefix'] : [])}`;
+  return new WardenError(error.code, error.message, { hint });
 }
 
 // Prints one key or object for `get`.

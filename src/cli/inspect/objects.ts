@@ -66,6 +66,10 @@ export type Located =
   | { readonly key: Buffer; readonly object?: FoundObject; readonly selection?: ObjectSelection }
   | { readonly key?: undefined; readonly selection: ObjectSelection };
 
+export function isNamespace({ object }: { readonly object?: FoundObject }): boolean {
+  return object?.resource.kind === 'Namespace' && object.resource.group === '';
+}
+
 /** @param source name of the backup, the file or the cluster */
 export async function locate({ key, selection, certain }: Target, side: DiffSide, source: string, signal: AbortSignal): Promise<Located> {
   if (selection === undefined) return { key: key! };

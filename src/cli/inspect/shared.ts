@@ -8,9 +8,10 @@ import { displayKey } from '../../inspect/display/text.ts';
 import type { ShownValue } from '../../inspect/display/value.ts';
 import { openKeyDirectory } from '../../inspect/key-directory.ts';
 import { isFileReference, openSnapshot } from '../../inspect/open.ts';
+import { onlyKey, prefixRange } from '../../inspect/range.ts';
 import { changeAt, liveAt, readRevisionRange, type RevisionRange } from '../../inspect/revisions.ts';
 import { findSimilarKeys } from '../../inspect/similar-keys.ts';
-import type { KeyDirectory, KeyEntry, OpenedSnapshot } from '../../inspect/types.ts';
+import type { KeyDirectory, KeyEntry, KeyRange, OpenedSnapshot } from '../../inspect/types.ts';
 import { command } from '../../util/quote.ts';
 import { nullable } from '../../util/values.ts';
 import { firstGiven, numberOption, type CommandResult } from '../command.ts';
@@ -32,6 +33,16 @@ export interface InspectedSnapshot {
   readonly directory: KeyDirectory;
   readonly indexed: boolean;
   readonly held: RevisionRange;
+}
+
+export interface WrittenKeys {
+  readonly key: Buffer;
+  /** Whether all keys that start with `key` are meant. */
+  readonly prefix: boolean;
+}
+
+export function rangeOf({ key, prefix }: WrittenKeys): KeyRange {
+  return prefix ? prefixRange(key) : onlyKey(key);
 }
 
 /** Whether the command writes keys from the backup to the cluster. */

@@ -4,21 +4,14 @@ import { displayKey } from '../../inspect/display/text.ts';
 import { UnreadableObjects } from '../../inspect/keyring.ts';
 import { Instructions } from '../../inspect/objects/apply.ts';
 import { streamManifests } from '../../inspect/objects/manifests.ts';
-import {
-  DEFAULT_NAMESPACE,
-  findApiServers,
-  type ObjectSelection,
-  onlyApiServer,
-  requireKubernetes,
-} from '../../inspect/objects/registry.ts';
+import { findApiServers, type ObjectSelection, onlyApiServer, requireKubernetes } from '../../inspect/objects/registry.ts';
 import { findResourceRanges, type ResourceRange } from '../../inspect/objects/find.ts';
 import { count } from '../../util/words.ts';
-import { command, optionalFlag } from '../../util/quote.ts';
+import { optionalFlag } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
 import { type Output, printNote } from '../output/terminal.ts';
 import { printable } from '../output/text.ts';
-import type { DeletionHints, Lead } from './deletion-hints.ts';
-import { applyCommand, findRemedies, putCommand, type ShownData } from './get-command.ts';
+import { applyCommand, findRemedies, putCommand, type ShownData, undeleteCommand, undeleteHint } from './get-command.ts';
 import type { GetInvocation } from './flags.ts';
 import { isPut } from './shared.ts';
 
@@ -29,20 +22,13 @@ interface ObjectList extends ObjectSelection {
 
 const MAX_NAMES = 5;
 
-/** @param hints undefined for the running cluster */
-export async function printObjects(
-  invocation: GetInvocation,
-  selection: ObjectSelection,
-  data: ShownData,
-  hints?: DeletionHints,
-): Promise<CommandResult> {
+export async function printObjects(invocation: GetInvocation, selection: ObjectSelection, data: ShownData): Promise<CommandResult> {
   const { options, output, context } = invocation;
   const asStored = options.asStored === true;
-  if (options.yaml !== true && !asStored) throw await listRefusal(invocation, selection, data, hints);
+  if (options.yaml !== true && !asStored) throw await listRefusal(invocation, selection, data);
   const list = await resolveList(selection, data, context.signal);
   const instructions = new Instructions();
   const unreadable = new UnreadableObjects();
-  const hasOwnHint = (namespace: string): boolean => hints !== undefined && namespace === selection.namespace;
   let isIncomplete = false;
   const wanted = {
     asStored,
@@ -54,8 +40,7 @@ export async function printObjects(
       isIncomplete = true;
     },
     onTerminating(namespace: string): void {
-      if (hasOwnHint(namespace)) return;
-      const search = namespaceCommand(invocation, 'get', namespace);
+      const search = undeleteCommand(invocation, [`namespace/${namespace}`, ...optionalFlag('--etcd-prefix', options.etcdPrefix)]);
       instructions.add(
         { sentence: `it is being deleted, so only a remnant is left; \`${search}\` finds its state before that` },
         `Namespace ${namespace}`,
@@ -69,8 +54,7 @@ export async function printObjects(
   }
   printInstructions(output, instructions);
   await printUnreadable(invocation, unreadable, data);
-  if (printed === 0) throw await emptyListError(invocation, list, data, hints);
-  await printNamespaceDeletion(list, hints, { isExport: true });
+  if (printed === 0) throw emptyListError(invocation, list, data);
   return { exitCode: isIncomplete ? 3 : 0 };
 }
 
@@ -108,57 +92,15 @@ async function printUnreadable(invocation: GetInvocation, { groups, ungrouped }:
     );
 }
 
-async function findNamespaceLeads(
-  { registry, namespace, kinds }: ObjectList,
-  hints: DeletionHints | undefined,
-  { isExport = false } = {},
-): Promise<Lead[]> {
-  // Kubernetes refuses to delete the default namespace.
-  if (hints === undefined || namespace === undefined || namespace === DEFAULT_NAMESPACE) return [];
-  return hints.findNamespace({ registry, name: namespace }, { isExport, showsRecreated: kinds.length === 0 });
-}
-
-async function printNamespaceDeletion(list: ObjectList, hints: DeletionHints | undefined, { isExport = false } = {}): Promise<void> {
-  const [lead] = await findNamespaceLeads(list, hints, { isExport });
-  const isWholeNamespace = list.kinds.length === 0;
-  if (lead?.kind === 'deleted' || (lead?.kind === 'recreated' && isWholeNamespace)) hints?.print(lead);
-}
-
-async function emptyListError(
-  invocation: GetInvocation,
-  list: ObjectList,
-  { name }: ShownData,
-  hints?: DeletionHints,
-): Promise<WardenError> {
-  const { namespace, kinds, ranges } = list;
+function emptyListError(invocation: GetInvocation, { namespace, kinds }: ObjectList, { name }: ShownData): WardenError {
   const where = namespace === undefined ? '' : ` in namespace ${namespace}`;
-  const error = new WardenError('nothing-found', `${name} has no such objects${where}`, { hint: emptyListHint(invocation, list) });
-  if (hints === undefined) return error;
-  if (kinds.length === 0) return hints.explain(error, (await findNamespaceLeads(list, hints))[0]);
-  const lead = await hints.findObjects(ranges.map(({ range }) => range));
-  await printNamespaceDeletion(list, hints);
-  return hints.explain(error, lead);
-}
-
-function emptyListHint(invocation: GetInvocation, { namespace, kinds }: ObjectList): string {
-  if (namespace === undefined) return 'older backups may contain them: `etcd-warden list`';
-  if (kinds.length > 0) return 'to search all namespaces, add -A';
-  return `check the name of the namespace, or search all backups: \`${namespaceCommand(invocation, 'history', namespace)} --all\``;
-}
-
-function namespaceCommand({ options }: GetInvocation, name: 'get' | 'history', namespace: string): string {
-  return command('etcd-warden', name, 'latest', `namespace/${namespace}`, ...optionalFlag('--etcd-prefix', options.etcdPrefix));
+  const elsewhere = namespace !== undefined && kinds.length > 0 ? 'to search all namespaces, add -A; ' : '';
+  return new WardenError('nothing-found', `${name} has no such objects${where}`, { hint: `${elsewhere}${undeleteHint(invocation)}` });
 }
 
 /** Builds the error for several objects without --yaml. It is a usage error even if the data has no such objects. */
-async function listRefusal(
-  invocation: GetInvocation,
-  selection: ObjectSelection,
-  data: ShownData,
-  hints?: DeletionHints,
-): Promise<WardenError> {
+async function listRefusal(invocation: GetInvocation, selection: ObjectSelection, data: ShownData): Promise<WardenError> {
   const list = await resolveList(selection, data, invocation.context.signal).catch(() => undefined);
-  if (list !== undefined) await printNamespaceDeletion(list, hints);
   if (!isPut(invocation))
     return usageError(
       'the command can show only one object, such as deployment/web',

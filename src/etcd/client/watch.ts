@@ -1,4 +1,4 @@
-/** Watches all keys through one member until the stream ends. It never reconnects, because only the caller knows where to resume. */
+/** Watches keys through one member until the stream ends. It never reconnects, because only the caller knows where to resume. */
 import { refused, WardenError } from '../../errors.ts';
 import { type CallContext, explainCall, interruption } from './call-errors.ts';
 import { credentialsOf } from './credentials.ts';
@@ -6,7 +6,7 @@ import { isProxyList, type MemberClient, withMember } from './member-client.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import type { ClusterAccess } from '../types.ts';
 import { callWatch, WATCH_METHOD, type WatchCall, type WatchSink } from '../transport/watch-call.ts';
-import type { WatchResponse } from '../transport/watch-parser.ts';
+import type { WatchedKeys, WatchResponse } from '../transport/watch-parser.ts';
 
 /** How long the remaining changes may take to arrive after the abort. */
 const DRAIN_TIMEOUT_MS = 1_000;
@@ -28,6 +28,8 @@ export interface WatchOptions {
   readonly endpoint: string;
   /** The first revision to send. */
   readonly from: bigint;
+  /** Default: all keys. */
+  readonly keys?: WatchedKeys;
   /** The changes that the member has at the time of the abort are still delivered. */
   readonly signal: AbortSignal;
   /**
@@ -75,7 +77,7 @@ async function watch(access: ClusterAccess, options: WatchOptions, proxy: Member
   const token = await credentials.fetchToken(address, { signal, optional: false });
   if (signal.aborted) throw interruption(signal, 'the watch');
   const { tls } = credentials;
-  const request = { from: options.from, viaProxy: proxy !== undefined, needsLeader: options.needsLeader };
+  const request = { from: options.from, viaProxy: proxy !== undefined, needsLeader: options.needsLeader, keys: options.keys };
   const context = { endpoint: address.url, method: WATCH_METHOD, user: access.user, signal, deadlineMs: undefined, tls };
   const open = (sink: WatchSink): WatchCall => callWatch(address, tls, request, { token, dialTimeoutMs: access.dialTimeoutMs }, sink);
   return await new WatchStream(open, context, options, proxy).follow();

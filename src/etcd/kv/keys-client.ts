@@ -97,6 +97,21 @@ export class KeysClient {
   }
 
   /**
+   * Looks a key up at several revisions in one transaction. etcd responds from its index, and loads no value.
+   * @returns the first of these revisions at which the key existed
+   * @throws WardenError `revision-compacted` if any of them is compacted
+   */
+  async findRevisionWith(key: Buffer, revisions: readonly bigint[], signal: AbortSignal): Promise<bigint | undefined> {
+    const success = revisions.map((revision) => ({ requestRange: { key, revision, countOnly: true } }));
+    try {
+      const { responses } = await this.#client.run('reading the history of a key', signal, ({ call }) => call(TXN, { success }));
+      return revisions.find((_, index) => (responses[index]?.responseRange?.count ?? 0n) > 0n);
+    } catch (error) {
+      throw this.#explain(error, 'read');
+    }
+  }
+
+  /**
    * Checks whether these keys may be written, without writing them. etcd checks permissions before the condition, which
    * never holds here because no revision is negative. This also detects NOSPACE and lost quorum.
    * @throws WardenError `permission-denied`, `no-space`, `no-quorum` and so on

@@ -1,9 +1,9 @@
-/** The Watch call for all keys. It uses a dedicated connection, so that no other call waits behind a burst of changes. */
+/** The Watch call. It uses a dedicated connection, so that no other call waits behind a burst of changes. */
 import { status as Code } from '@grpc/grpc-js';
 import type { Endpoint } from './endpoint.ts';
 import { callStream, failure, type StreamLimits } from './http2-call.ts';
 import type { TlsMaterial } from './tls.ts';
-import { createWatchParser, progressRequest, type WatchResponse, watchRequest } from './watch-parser.ts';
+import { createWatchParser, progressRequest, type WatchedKeys, type WatchResponse, watchRequest } from './watch-parser.ts';
 
 export const WATCH_METHOD = 'Watch/Watch';
 
@@ -25,10 +25,17 @@ export interface WatchCall {
   close(): void;
 }
 
+interface WatchRequest {
+  readonly from: bigint;
+  readonly viaProxy: boolean;
+  readonly needsLeader?: boolean | undefined;
+  readonly keys?: WatchedKeys | undefined;
+}
+
 export function callWatch(
   endpoint: Endpoint,
   tls: TlsMaterial,
-  { from, viaProxy, needsLeader = true }: { readonly from: bigint; readonly viaProxy: boolean; readonly needsLeader?: boolean | undefined },
+  { from, viaProxy, needsLeader = true, keys }: WatchRequest,
   limits: StreamLimits,
   sink: WatchSink,
 ): WatchCall {
@@ -50,7 +57,7 @@ export function callWatch(
       sink.ended(error ?? failure(Code.UNAVAILABLE, 'the member ended the watch'));
     },
   });
-  request.write(watchRequest(from, viaProxy));
+  request.write(watchRequest(from, viaProxy, keys));
   return {
     pause,
     resume,

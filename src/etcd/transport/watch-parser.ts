@@ -191,12 +191,25 @@ const NO_RECORD = Buffer.alloc(0);
 /** A grpc-proxy rejects an open range (grpcproxy/watcher.go). Only a key that starts with these bytes is beyond this end. */
 const PROXY_RANGE_END = Buffer.alloc(100, 0xff);
 
-/** Encodes a request to watch all keys. Fragmentation keeps a large response from arriving as one message. */
-export function watchRequest(startRevision: bigint, viaProxy = false): Buffer {
-  const end = viaProxy ? PROXY_RANGE_END : [0];
-  // WatchCreateRequest { key 1, range_end 2, start_revision 3, progress_notify 4, fragment 8 }; a range from 0 to 0 means all keys.
-  const create = Buffer.from([0x0a, 1, 0, 0x12, end.length, ...end, 0x18, ...varintBytes(startRevision), 0x20, 1, 0x40, 1]);
-  return message(Buffer.from([0x0a, create.length, ...create]));
+/** As in a Range request, an end of one zero byte means no upper bound. */
+export interface WatchedKeys {
+  readonly key: Buffer;
+  readonly rangeEnd: Buffer;
+}
+
+const ALL_KEYS: WatchedKeys = { key: Buffer.alloc(1), rangeEnd: Buffer.alloc(1) };
+
+/** Encodes a request to watch keys. Fragmentation keeps a large response from arriving as one message. */
+export function watchRequest(startRevision: bigint, viaProxy = false, { key, rangeEnd }: WatchedKeys = ALL_KEYS): Buffer {
+  const isOpen = rangeEnd.equals(ALL_KEYS.rangeEnd);
+  const end = viaProxy && isOpen ? PROXY_RANGE_END : rangeEnd;
+  // WatchCreateRequest { key 1, range_end 2, start_revision 3, progress_notify 4, fragment 8 }
+  const create = [0x0a, ...withLength(key), 0x12, ...withLength(end), 0x18, ...varintBytes(startRevision), 0x20, 1, 0x40, 1];
+  return message(Buffer.from([0x0a, ...withLength(Buffer.from(create))]));
+}
+
+function withLength(bytes: Buffer): number[] {
+  return [...varintBytes(BigInt(bytes.length)), ...bytes];
 }
 
 /** Encodes a progress request. Its response has no events, and arrives after all earlier events. */

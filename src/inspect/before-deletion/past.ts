@@ -1,22 +1,23 @@
-/** The older backups and the change log of an opened snapshot, as far as they can be read cheaply and within a deadline. */
-import { isEligible } from '../../catalog/choice.ts';
+/** What is known about the past of the running cluster: its own history, its backups and its change log. */
+import { backupsFor } from '../../catalog/choice.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { readDatedChanges } from '../../changes/dated-changes.ts';
 import { findRestorePath, nearestRestorable, restorableRanges, type TimeMark } from '../../changes/point-in-time.ts';
 import { firstRevision } from '../../changes/recovery-window.ts';
-import { decodingBytesOf } from '../../changes/segments/read-segments.ts';
+import { decodingBytesOf, readMarks, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import { chooseSegments, coverage, readStoredChanges, type RevisionRange, type StoredSegment } from '../../changes/segments/segments.ts';
+import { asError } from '../../errors.ts';
 import type { RevisionMark } from '../../format/types.ts';
 import type { KeyValue } from '../../mvcc/key-value.ts';
 import type { Revision } from '../../mvcc/revision.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
 import type { Store } from '../../store/types.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
-import { maxOf } from '../../util/values.ts';
+import { maxOf, pushAll } from '../../util/values.ts';
 import { openCopies } from '../copies.ts';
 import { bracketsOf, revisionMarkOf, type TimeBracket } from '../revisions.ts';
-import { openKeyIndex } from '../index/reader.ts';
-import type { KeyDirectory } from '../types.ts';
+import { openKeyDirectory } from '../key-directory.ts';
+import type { KeyDirectory, KeyRange } from '../types.ts';
 import type { Deletion } from './timeline.ts';
 
 export interface PastSources {
@@ -27,56 +28,63 @@ export interface PastSources {
   readonly identities: readonly string[] | undefined;
 }
 
+/** The stored data of one history. */
+export interface StoredPast extends PastSources {
+  /** The newest backup of that history. */
+  readonly backup: Backup;
+  /** A backup without a key index is scanned for these keys. */
+  readonly range: KeyRange;
+  readonly scratchDirectory: string | undefined;
+}
+
 export interface KeysWithHistory {
   readonly directory: KeyDirectory;
   readonly held: RevisionRange;
 }
 
-/** The opened snapshot, or a backup whose key index is read on demand. */
+/** The history of etcd, or a backup that is opened on demand. */
 export interface History {
+  /** Undefined for the history of etcd. */
+  readonly backup: Backup | undefined;
   readonly held: RevisionRange;
-  /** @throws if the key index cannot be read */
+  /** @throws if the backup cannot be read */
   readonly read: (visit: (keys: KeysWithHistory) => Promise<void>, signal: AbortSignal) => Promise<void>;
 }
 
 /** Data that `get` can read. */
 export interface ReadablePoint {
-  /** Undefined for a snapshot file. */
+  /** Undefined for the history of etcd. */
   readonly backup: Backup | undefined;
   readonly revision: bigint;
-  /** Whether the revision alone selects this data among all backups. */
-  readonly isUnambiguous: boolean;
 }
 
 /** Receives views into a shared buffer, and returns the part to keep. */
 export type Keep<Kept> = (revision: Revision, record: KeyValue) => Kept | undefined;
 
 /** The older backups may take half of it, so that the change log gets its turn. */
-const SEARCH_TIMEOUT_MS = 5000;
+const SEARCH_TIMEOUT_MS = 120_000;
 /** Bounds the memory for one segment. */
-const MAX_CHANGES = 200_000;
+const MAX_CHANGES = 400_000;
 
 export class Past {
-  /** False if the time was up, or something could not be read. */
-  isComplete = true;
-  readonly opened: KeysWithHistory;
-  readonly #backup: Backup | undefined;
-  readonly #sources: PastSources;
+  /** Why the first part was skipped: the time was up, or it could not be read. */
+  failure: string | undefined;
+  readonly live: KeysWithHistory;
+  readonly #stored: StoredPast | undefined;
   /** Those of the same generation. The revisions of other generations are unrelated. */
   readonly #backups: readonly Backup[];
   readonly #marks: RevisionMark[];
+  readonly #datedSegments = new Set<StoredSegment>();
   #segments: readonly StoredSegment[] | undefined;
   #remainingMs: number;
 
-  /** @param opened its history ends at the revision that the user has selected */
-  constructor(opened: KeysWithHistory, backup: Backup | undefined, sources: PastSources, timeoutMs = SEARCH_TIMEOUT_MS) {
-    this.opened = opened;
-    this.#backup = backup;
-    this.#sources = sources;
+  constructor(live: KeysWithHistory, stored: StoredPast | undefined, timeoutMs = SEARCH_TIMEOUT_MS) {
+    this.live = live;
+    this.#stored = stored;
     this.#remainingMs = timeoutMs;
-    const generation = sources.catalog?.backups.filter(({ generationId }) => generationId === backup?.generationId) ?? [];
-    this.#backups = generation.filter((each) => isEligible(each) || each.id === backup?.id);
-    this.#marks = generation.flatMap(({ manifest }) => manifest.marks);
+    const generation = stored?.catalog?.backups.filter(({ generationId }) => generationId === stored.backup.generationId) ?? [];
+    this.#backups = backupsFor('cluster-data', generation);
+    this.#marks = backupsFor('reference', generation).flatMap(({ manifest }) => manifest.marks);
   }
 
   /**
@@ -87,14 +95,14 @@ export class Past {
     const startMs = performance.now();
     try {
       if (this.#remainingMs > 0) await raceTimeout(this.#remainingMs * share, signal, work);
-      else this.isComplete = false;
-    } catch {
-      this.#skip(signal);
+      else this.failure ??= 'the search took too long';
+    } catch (error) {
+      this.skip(error, signal);
     }
     this.#remainingMs -= performance.now() - startMs;
   }
 
-  /** Visits the backups before a revision, newest first, until `visit` returns true. One without a key index is skipped. */
+  /** Visits the backups before a revision, newest first, until `visit` returns true. An unreadable one is skipped. */
   async visitBackups(
     before: bigint,
     visit: (keys: KeysWithHistory, signal: AbortSignal) => Promise<boolean>,
@@ -103,7 +111,9 @@ export class Past {
     const older = this.#backups.filter(({ manifest }) => BigInt(manifest.revision) < before).toReversed();
     const visitAll = async (limited: AbortSignal): Promise<void> => {
       for (const backup of older) {
-        const isDone = await this.#withIndex(backup, (keys) => visit(keys, limited), limited).catch(() => this.#skip(limited));
+        const isDone = await withBackupKeys(backup, this.#stored!, (keys) => visit(keys, limited), limited).catch((error: unknown) =>
+          this.skip(error, limited),
+        );
         if (isDone === true) return;
       }
     };
@@ -112,13 +122,14 @@ export class Past {
 
   /** Returns the snapshots on the way back from a revision. Each reaches further back than the one before it. */
   historiesFrom(revision: bigint): History[] {
-    const opened: History = { held: this.opened.held, read: (visit) => visit(this.opened) };
+    const live: History = { backup: undefined, held: this.live.held, read: (visit) => visit(this.live) };
     const backups = this.#backups.toReversed().map((backup): History => ({
+      backup,
       held: heldBy(backup),
-      read: (visit, signal) => this.#withIndex(backup, visit, signal),
+      read: (visit, signal) => withBackupKeys(backup, this.#stored!, visit, signal),
     }));
     const histories: History[] = [];
-    for (const history of [opened, ...backups]) {
+    for (const history of [live, ...backups]) {
       const reached = histories.at(-1)?.held.first ?? revision + 1n;
       if (history.held.first < reached) histories.push(history);
     }
@@ -127,18 +138,46 @@ export class Past {
 
   /** Returns the last revision that is known to have been written by this time, or 0n. */
   async findRevisionAt(timeMs: number, signal: AbortSignal): Promise<bigint> {
-    const segment = (await this.listSegments(0n, undefined, signal)).find(({ storedMs }) => storedMs <= timeMs);
+    const segments = await this.listSegments(0n, undefined, signal);
+    // A segment is stored shortly after its last change.
+    const earlier = segments.find(({ storedMs }) => storedMs <= timeMs);
+    const next = segments.findLast(({ storedMs }) => storedMs > timeMs);
+    for (const segment of [earlier, next]) await this.#readMarks(segment, signal);
     const marks = this.#marks.filter(({ time }) => Date.parse(time) <= timeMs);
-    return marks.reduce((last, { revision }) => maxOf(last, BigInt(revision)), segment?.last ?? 0n);
+    return marks.reduce((last, { revision }) => maxOf(last, BigInt(revision)), earlier?.last ?? 0n);
+  }
+
+  /** Lets {@link timeOf} use the time marks of the change log around a revision. */
+  async readMarksNear(revision: bigint, signal: AbortSignal): Promise<void> {
+    const [own, previous] = await this.listSegments(0n, revision, signal);
+    for (const segment of [own, previous]) await this.#readMarks(segment, signal);
+  }
+
+  async #readMarks(segment: StoredSegment | undefined, signal: AbortSignal): Promise<void> {
+    if (segment === undefined || this.#datedSegments.has(segment)) return;
+    this.#datedSegments.add(segment);
+    const marks = await readMarks(segment, this.readOptionsFor(signal)).catch((error: unknown) => this.skip(error, signal));
+    pushAll(this.#marks, marks?.map(revisionMarkOf) ?? []);
+  }
+
+  /** Whether the change log has this revision. Call {@link listSegments} first. */
+  isRecorded(revision: bigint): boolean {
+    return this.#segments?.some(({ first, last }) => first <= revision && revision <= last) === true;
+  }
+
+  readOptionsFor(signal: AbortSignal): ReadSegmentOptions {
+    const { changeStores = [], identities, catalog } = this.#stored ?? {};
+    return { stores: changeStores, identities, trust: catalog?.trust, signal };
   }
 
   /** Returns the segments with changes after `after` and up to `until`, newest first. */
   async listSegments(after: bigint, until: bigint | undefined, signal: AbortSignal): Promise<StoredSegment[]> {
-    if (this.#backup === undefined) return [];
+    if (this.#stored === undefined) return [];
     if (this.#segments === undefined) {
-      const { segments, unreachable } = await readStoredChanges(this.#sources.changeStores, this.#backup.cluster, signal);
-      if (unreachable.length > 0) this.isComplete = false;
-      const own = segments.filter(({ generationId }) => generationId === this.#backup?.generationId);
+      const { changeStores, backup } = this.#stored;
+      const { segments, unreachable } = await readStoredChanges(changeStores, backup.cluster, signal);
+      for (const { error } of unreachable) this.skip(error, signal);
+      const own = segments.filter(({ generationId }) => generationId === backup.generationId);
       this.#segments = coverage(own).flatMap(({ first, last }) => chooseSegments(own, first - 1n, last) ?? []);
     }
     return this.#segments.filter(({ first, last }) => last > after && first <= (until ?? first)).toReversed();
@@ -162,17 +201,16 @@ export class Past {
   }
 
   async #readSegment<Kept>(segment: StoredSegment, keep: Keep<Kept>, signal: AbortSignal): Promise<Kept[] | undefined> {
-    const { changeStores: stores, identities } = this.#sources;
     const changes: Kept[] = [];
     const marks = new Set<TimeMark | undefined>();
     try {
-      for await (const { kept, after, by } of readDatedChanges([segment], { stores, identities, signal }, keep)) {
-        if (changes.length === MAX_CHANGES) return this.#skip(signal);
+      for await (const { kept, after, by } of readDatedChanges([segment], this.readOptionsFor(signal), keep)) {
+        if (changes.length === MAX_CHANGES) throw new Error(`${segment.key} has more than ${MAX_CHANGES} such changes`);
         changes.push(kept);
         marks.add(after).add(by);
       }
-    } catch {
-      return this.#skip(signal);
+    } catch (error) {
+      return this.skip(error, signal);
     }
     for (const mark of marks) if (mark !== undefined) this.#marks.push(revisionMarkOf(mark));
     return changes;
@@ -185,8 +223,7 @@ export class Past {
 
   /** Returns the last of these revisions that can be read. */
   lastPointIn(range: RevisionRange): ReadablePoint | undefined {
-    if (this.#backup === undefined)
-      return range.last < this.opened.held.first ? undefined : { backup: undefined, revision: range.last, isUnambiguous: false };
+    if (range.last >= this.live.held.first) return { backup: undefined, revision: range.last };
     const segments = this.#segments ?? [];
     const bases = this.#backups.map((backup) => {
       const { first, last } = heldBy(backup);
@@ -194,34 +231,38 @@ export class Past {
     });
     const revision = nearestRestorable(restorableRanges(bases, segments), range.last).before;
     if (revision === undefined || revision < range.first) return undefined;
-    const newest = this.#sources.catalog?.backups.at(-1);
     // A backup that contains the revision needs no replay of the change log.
     const containing = bases.findLast((base) => base.first <= revision && revision <= base.revision)?.backup;
-    if (containing !== undefined) return { backup: containing, revision, isUnambiguous: containing === newest };
-    const backup = findRestorePath(revision, bases, segments)?.base.backup;
-    return backup && { backup, revision, isUnambiguous: isEligible(backup) && backup.generationId === newest?.generationId };
+    const backup = containing ?? findRestorePath(revision, bases, segments)?.base.backup;
+    return backup && { backup, revision };
   }
 
-  async #withIndex<Result>(backup: Backup, visit: (keys: KeysWithHistory) => Promise<Result>, signal: AbortSignal): Promise<Result> {
-    const options = { ...this.#sources, signal };
-    const snapshot = await openCopies(backup, options);
-    try {
-      const directory = await openKeyIndex(snapshot, options);
-      if (directory === undefined) throw new Error(`backup ${backup.id} has no key index`);
-      try {
-        return await visit({ directory, held: heldBy(backup) });
-      } finally {
-        await directory.close();
-      }
-    } finally {
-      await snapshot.close();
-    }
-  }
-
-  #skip(signal: AbortSignal): undefined {
+  /** Notes why a part of the past is left out. @throws only if the signal has aborted */
+  skip(error: unknown, signal: AbortSignal): undefined {
     signal.throwIfAborted();
-    this.isComplete = false;
+    this.failure ??= asError(error).message;
     return undefined;
+  }
+}
+
+export async function withBackupKeys<Result>(
+  backup: Backup,
+  stored: StoredPast,
+  visit: (keys: KeysWithHistory) => Promise<Result>,
+  signal: AbortSignal,
+): Promise<Result> {
+  const options = { ...stored, signal };
+  const snapshot = await openCopies(backup, options);
+  try {
+    const { directory } = await openKeyDirectory(snapshot, options);
+    try {
+      directory.expect?.(stored.range);
+      return await visit({ directory, held: heldBy(backup) });
+    } finally {
+      await directory.close();
+    }
+  } finally {
+    await snapshot.close();
   }
 }
 

@@ -3,6 +3,7 @@ import { sampleManifest } from '../../../test/support/backups/manifests.ts';
 import type { Backup } from '../../catalog/types.ts';
 import { clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import type { Alarm, ClusterView } from '../../etcd/types.ts';
+import { unknownBecause } from '../../format/history-comparison.ts';
 import { clusterProblem, keysProblem, warningsOf } from './gate.ts';
 import type { Change, PutPlan } from './plan.ts';
 
@@ -50,7 +51,7 @@ describe('checks before keys are put back', () => {
   test('warn of a snapshot that does not name its cluster', () => {
     for (const backup of [undefined, { ...BACKUP, manifest: sampleManifest({ clusterId: '0' }) }]) {
       expect(clusterProblem(view(), backup, NOTHING)).toBeUndefined();
-      expect(warningsOf(plan(), view(), backup, { withLease: false, same: SAME })).toEqual([
+      expect(warningsOf(plan(), view(), backup, { withLease: false, same: unknownBecause('not-compared', '') })).toEqual([
         'the snapshot does not name its cluster; the endpoints belong to cluster abc',
       ]);
     }
@@ -78,7 +79,7 @@ describe('checks before keys are put back', () => {
     const leases = plan({ changes: [change, added, permanent], own: 1 });
     expect(warningsOf(leases, view(), { ...BACKUP, suspect: 'members disagreed' }, { withLease: true, same: SAME })).toEqual([
       'the backup is suspect: members disagreed',
-      '1 key had a lease in the backup, and will never expire',
+      '1 key had a lease, and will never expire',
       '1 key belonging to etcd-warden, such as its lock, will not be put back',
       '1 key will be deleted when the lease in the live cluster expires',
       'keys with a restored lease will be deleted when that lease expires',

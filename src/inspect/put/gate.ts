@@ -107,7 +107,7 @@ export function warningsOf(
   const permanent = changes.filter((change) => change.revision.lease !== 0n && leaseAfter(change) === 0n).length;
   const newLeases = withLease && changes.some(({ lease }) => lease !== 'keep' && lease !== 0n);
   const warnings: readonly (readonly [applies: boolean, text: string])[] = [
-    [from === undefined, `the snapshot does not name its cluster; the endpoints belong to cluster ${live}`],
+    [from === undefined && same.kind !== 'same', `the snapshot does not name its cluster; the endpoints belong to cluster ${live}`],
     [from !== undefined && from !== live, differentClusters(from ?? '', live)],
     [from === live && same.kind === 'other', 'the backup and the endpoints have the same cluster ID but belong to different etcd clusters'],
     [
@@ -121,7 +121,7 @@ export function warningsOf(
       kubernetes.encrypted > 0,
       `the API server has encrypted ${kubernetes.encrypted} of the values. It can read them only with the same EncryptionConfiguration and keys. If any API server lacks a key, ${UNREADABLE_CONSEQUENCE}`,
     ],
-    [permanent > 0, `${count(permanent, 'key')} had a lease in the backup, and will never expire`],
+    [permanent > 0, `${count(permanent, 'key')} had a lease, and will never expire`],
     [own > 0, `${count(own, 'key')} belonging to etcd-warden, such as its lock, will not be put back`],
     [leased > 0, `${count(leased, 'key')} will be deleted when the lease in the live cluster expires`],
     [newLeases, 'keys with a restored lease will be deleted when that lease expires'],

@@ -59,7 +59,7 @@ export interface Put {
 }
 
 /** All changes are held in memory, and the user must review them. Beyond this limit, a full restore is the better choice. */
-const MAX_CHANGES = 100_000;
+export const MAX_CHANGES = 100_000;
 /** The number of keys whose live values are in memory at a time. */
 const COMPARE_BATCH_SIZE = 16;
 
@@ -188,7 +188,7 @@ async function readLiveKeys(
   return found;
 }
 
-function tooManyChanges(maxChanges: number): WardenError {
+export function tooManyChanges(maxChanges: number): WardenError {
   return refused(
     `more than ${maxChanges} keys would change`,
     'nothing was written; put back longer prefixes one at a time, or restore the entire backup',

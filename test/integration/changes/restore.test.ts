@@ -122,12 +122,6 @@ test('a revision or a time between two writes is restored to a running etcd with
   const end = await warden('restore', '--at', 'now', '--no-bump', '--json', ...replace);
   expect(JSON.parse(end.stdout)).toMatchObject({ source: { changes: { revision: String(two.last) } } });
   expect((await warden('get', 'latest', 'a', '--from', store, '--revision', String(two.last))).stdout).toContain('two');
-  expect((await warden('get', 'latest', 'a', '--put', '--dry-run', '--from', store, '--endpoints', endpoint)).stderr).toContain(
-    `a newer value is in the change log: \`etcd-warden get latest a --revision ${two.last} --put --from ${store} --endpoints ${endpoint}\``,
-  );
-  expect((await warden('get', 'latest', 'a', '--put-prefix', '--dry-run', '--from', store, '--endpoints', endpoint)).stderr).toContain(
-    `newer values are in the change log: \`etcd-warden get latest a --revision ${two.last} --put-prefix --from `,
-  );
   expect((await warden('get', 'latest', 'leased', '--from', store, '--at', between, '--raw')).code).toBe(0);
   // A user who searches for a lost key typically copies the time of its deletion.
   const deleted = await warden('get', 'latest', 'a', '--from', store, '--at', between);
@@ -182,15 +176,13 @@ test('a deleted prefix can be restored with its last values, before and after th
   put(recorded, 'prefix');
 
   const wanted = recorded.last - 2n;
-  const hint = `\`etcd-warden get latest orders/ --revision ${wanted} --put-prefix --from `;
   const restore = async (...args: string[]) => warden('get', ...args, '--put-prefix', '--dry-run', ...from);
-  expect((await restore('latest', 'orders/')).stderr).toContain(
-    `2 keys with this prefix were deleted after revision ${wanted}. To get the data from before the deletion: ${hint}`,
-  );
+  expect((await restore('latest', 'orders/')).stdout).toMatch(/would currently be refused: orders\/2[^]*etcd-warden undelete orders\//);
   expect((await restore(before, 'orders/')).stderr).toContain(
     `newer values are in the change log: \`etcd-warden get latest orders/ --at ${before} --put-prefix`,
   );
   await backup();
+  const hint = '`etcd-warden undelete orders/ --prefix ';
   expect((await restore('latest', 'orders/')).stderr).toContain(hint);
   expect((await warden('get', 'latest', 'orders/', ...from)).stderr).toContain(hint);
   const none = await restore('latest', 'orders/', '--revision', String(wanted + 1n));
@@ -220,9 +212,8 @@ test('`changes` finds a Kubernetes object by name, even after it was deleted', a
   await cluster.etcdctl(['compact', String(recorded.last)]);
   expect((await warden('backup', '--endpoints', cluster.endpoints[0]!, '--to', from[1]!)).code).toBe(0);
   for (const args of [[settings], ['configmap', 'settings', '-n', 'shop']]) {
-    const gone = await warden('get', 'latest', ...args, ...from, '--at', new Date().toISOString());
-    expect(gone.stderr).toContain(`${settings} was deleted at revision ${recorded.last}`);
-    expect(gone.stderr).toContain(`etcd-warden get latest ${args.join(' ')} --revision ${recorded.last - 1n}`);
+    const gone = await warden('undelete', ...args, ...from, '--endpoints', cluster.endpoints[0]!, '--dry-run');
+    expect(gone.stdout).toContain(`at revision ${recorded.last}`);
   }
   expect((await warden('get', 'latest', settings, ...from, '--revision', String(recorded.last - 1n), '--raw')).stdout).toContain(
     'ConfigMap',

@@ -191,7 +191,7 @@ describe('get', () => {
     const deleted = await call(at('get', 'latest', '/app/gone'));
     expect(deleted.code).toBe(10);
     expect(deleted.err).toMatch(
-      /\/app\/gone was deleted at revision \d+ \(.+\)\nhint: to see the last value: `etcd-warden get \S+ \/app\/gone --revision \d+ /u,
+      /\/app\/gone was deleted at revision \d+\nhint: to see the last value, add --revision \d+; to undo a deletion: `etcd-warden undelete \/app\/gone/u,
     );
     const { revision } = (await call(at('keys', first, '--json', '--limit', '1'))).json['snapshot'] as { revision: string };
     const early = await call(at('get', second, '/app/same', '--revision', revision));

@@ -250,6 +250,20 @@ describe('what --json prints', () => {
     await call('get --put', ['get', 'latest', '/k/', '--put-prefix', ...from()], 0);
   });
 
+  test('undelete: keys, and a Kubernetes object', async () => {
+    for (const key of ['/k/1', '/k/2']) await cluster.etcdctl(['del', key]);
+    await call('undelete', ['undelete', '/k/', '--prefix', '--yes', ...from()], 0);
+    await call('undelete', ['undelete', '/k/', '--prefix', '--yes', ...from()], 0);
+    await call('undelete', ['undelete', '/k/1', ...from()], 0);
+    const [namespace, object] = ['/registry/namespaces/lost', '/registry/configmaps/lost/app'];
+    await cluster.etcdctl(['put', '/registry/namespaces/kept', '{"apiVersion":"v1","kind":"Namespace"}']);
+    await cluster.etcdctl(['put', namespace, '{"apiVersion":"v1","kind":"Namespace"}']);
+    await cluster.etcdctl(['put', object, '{"apiVersion":"v1","kind":"ConfigMap"}']);
+    for (const key of [object, namespace]) await cluster.etcdctl(['del', key]);
+    await call('undelete of Kubernetes objects', ['undelete', 'namespace/lost', ...from()], 0);
+    await cluster.etcdctl(['del', '/registry/namespaces/kept']);
+  });
+
   test('compact, defrag and disarm: dry run and real run', async () => {
     const direct = ['--endpoints', cluster.endpoints.join(','), '--state-dir', join(directory, 'state'), '--settle', '0s'];
     for (let count = 0; count < 5; count++) await cluster.etcdctl(['put', '/k/3', String(count)]);

@@ -64,9 +64,11 @@ function call(line: string, ...more: string[]): Promise<CliResult> {
   return runInProcess([...line.split(' '), ...more, '--config', warden.configPath]);
 }
 
-/** Runs the last suggested `get`, up to its pipe. */
-function follow({ stderr }: CliResult, ...more: string[]): Promise<CliResult> {
-  const line = [...stderr.matchAll(/`etcd-warden (get [^`|]+)/g)].at(-1)?.[1];
+/** Runs the last suggested `get` or `undelete`, up to its pipe. */
+function follow({ stdout, stderr }: CliResult, ...more: string[]): Promise<CliResult> {
+  const line = [
+    ...`${stderr}\n${stdout.match(/^ {2}etcd-warden .+/m)?.[0] ?? ''}`.matchAll(/[` ]etcd-warden ((?:get|undelete) [^`|]+)/g),
+  ].at(-1)?.[1];
   expect(line, stderr).toBeDefined();
   return runInProcess([...line!.trim().split(' '), ...more]);
 }
@@ -83,21 +85,24 @@ describe('a deleted namespace', () => {
   }
 
   test.each([
-    ['the history of the backup', 'last'],
+    ["etcd's history", 'last'],
+    ['a later backup', 'last'],
     ['the change log', 'last'],
     ['an older backup', 'old'],
   ])('is found in %s, however it is asked for', async (place, url) => {
     const before = await beginDeletion();
     await cluster.etcdctl(['del', NAMESPACE]);
     if (place === 'the change log') await storeChangesSince(before, cluster, warden);
-    if (place !== 'the history of the backup') await compact();
-    await warden.backup();
-    for (const target of ['ns/shop', '-n shop --yaml', 'cm/app -n shop --yaml', 'configmaps -n shop --yaml']) {
-      const asked = await call(`get latest ${target}`);
-      expect(asked).toMatchObject({ code: 10, stdout: '', stderr: expect.not.stringMatching(/-n other|add -A/) });
-      expect(asked.stderr.includes('It lacks any change')).toBe(url === 'old');
+    if (place === 'a later backup') await warden.backup();
+    if (place !== "etcd's history") await compact();
+    for (const target of ['ns/shop', '-n shop', 'cm/app -n shop', 'configmaps -n shop']) {
+      const asked = await call(`undelete ${target}`);
+      expect(asked).toMatchObject({ code: 0, stdout: expect.stringMatching(/ConfigMap +1 +app/) });
+      expect(asked.stdout.includes('may be stale')).toBe(url === 'old');
+      expect(asked.stdout.includes('namespace shop was deleted too')).toBe(target.startsWith('c'));
       expect((await follow(asked)).stdout).toContain(`url: ${url}`);
     }
+    expect((await call('undelete ns/shop --yes')).code).toBe(url === 'old' ? 14 : 0);
   });
 
   test('that is stuck prints its remnant, and leads to the state before the deletion began', async () => {
@@ -106,108 +111,73 @@ describe('a deleted namespace', () => {
     await warden.backup();
     const asked = await call('get latest -n shop --yaml');
     expect(asked).toMatchObject({ code: 0, stdout: expect.not.stringContaining('ConfigMap') });
-    expect(asked.stderr).toMatch(new RegExp(`${DELETED_AT}.*only a remnant.*-f -\`.*Terminating`));
-    expect(await follow(asked)).toMatchObject({
+    const preview = await follow(asked);
+    expect(preview.stdout).toMatch(new RegExp(`${DELETED_AT}[^]*still Terminating`));
+    expect(await follow(preview)).toMatchObject({
       stdout: expect.stringContaining('url: last'),
       stderr: expect.not.stringContaining('warning'),
     });
     for (const other of ['latest -A', 'live -n shop']) expect((await call(`get ${other} --yaml`)).stderr).toContain('only a remnant');
   });
 
-  test('is found before the next backup, and after it was created again', async () => {
-    const before = await beginDeletion();
+  test('that was created again gets its missing objects, and keeps the others', async () => {
+    await put(`${APP}2`, configMapValue('shop', 'app2', {}));
+    await beginDeletion();
+    await cluster.etcdctl(['del', `${APP}2`]);
     await cluster.etcdctl(['del', NAMESPACE]);
-    expect((await call('get latest -n shop --yaml')).stderr).not.toMatch(/warning|note/);
-    expect((await follow(await call('get latest ns/shop'))).stdout).toContain('url: old');
-    await storeChangesSince(before, cluster, warden);
-    expect((await follow(await call('get latest ns/shop'))).stdout).toContain('url: last');
-    expect((await call('changes namespace/shop')).stdout).toMatch(/delete .*namespaces\/shop/);
     await put(NAMESPACE, namespaceValue());
-    await compact();
-    await warden.backup();
-    expect((await follow(await call('get latest -n shop --yaml'))).stdout).toContain('url: last');
-    await put(APP, configMapValue('shop', 'app', {}));
-    await warden.backup();
-    expect((await call('get latest configmaps -n shop --yaml')).stderr).not.toContain('deletion');
+    expect((await call('undelete ns/shop')).stdout).toContain('| kubectl apply --server-side -f -');
+    await put(APP, configMapValue('shop', 'app', { url: 'newer' }));
+    expect((await call('undelete ns/shop')).stdout).toContain('| kubectl create -f -');
+    await put(`${APP}2`, configMapValue('shop', 'app2', {}));
+    expect((await call('undelete ns/shop')).stdout).toContain('nothing to undelete');
   });
 
-  test('gets the history command, with the same error and exit code, if older data has no index or is damaged', async () => {
+  test('is read from a backup without a key index, and says why a damaged change log is not used', async () => {
     const before = await beginDeletion();
     await cluster.etcdctl(['del', NAMESPACE]);
     const segment = await storeChangesSince(before, cluster, warden);
     await compact();
-    await warden.backup();
-    const found = await call('get latest ns/shop --json');
-    const { hint, ...error } = found.json<{ error: { hint: string } }>().error;
-    expect((await follow({ ...found, stderr: hint })).stdout).toContain('url: last');
     writeFileSync(segment.path, 'damaged');
     rmSync(join(warden.disk, indexKey('main', before.id, 'none')));
-    const stderr = expect.stringMatching(/`etcd-warden history \S+ namespace\/shop --all/);
-    const unfinished = await call('get latest ns/shop --json');
-    expect(unfinished).toMatchObject({ code: found.code, stderr });
-    expect(unfinished.json()).toMatchObject({ error });
+    const asked = await call('undelete ns/shop');
+    expect(asked.stdout).toMatch(/may be stale[^]*cannot read any copy/);
+    expect((await follow(asked)).stdout).toContain('url: old');
   });
-
-  test.each(['-n shop --yaml', 'configmaps -n shop --as-stored', 'ns/shop --yaml', 'ns/shop --json', 'ns/shop --raw'])(
-    'is searched in the changes after the backup only at a terminal, if the backup has the objects: %s',
-    async (target) => {
-      await storeChangesSince(await beginDeletion(), cluster, warden);
-      const args = [...`get latest ${target} --config`.split(' '), warden.configPath];
-      expect(await runInProcess(args)).toMatchObject({ code: 0, stderr: expect.not.stringContaining('namespace shop') });
-      expect((await runInProcess(args, { errTerminal: true })).stderr).toContain('the deletion of namespace shop began');
-    },
-  );
 });
 
-test('plain keys that were deleted before the newest backup are put back by the printed commands', async () => {
+test('the stored bytes of an object are those from before its deletion began', async () => {
+  const value = (metadata: object): string =>
+    JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'app', ...metadata } });
+  await put(APP, value({}));
+  await put(APP, value({ deletionTimestamp: DELETED_AT }));
+  await cluster.etcdctl(['del', APP]);
+  expect(await call(`undelete ${APP} --yes`)).toMatchObject({ code: 14, stderr: expect.stringContaining('--kubernetes') });
+  expect((await call('undelete cm/app -n shop --kubernetes --yes')).code).toBe(0);
+  expect(await cluster.etcdctl(['get', APP, '--print-value-only'])).toBe(`${value({})}\n`);
+});
+
+test('plain keys that were deleted before the newest backup are put back by the printed commands, which lack --yes', async () => {
   for (const key of ['11', '12', '21']) await put(`/routes/${key}`, key);
-  await warden.backup();
   await cluster.etcdctl(['del', '--prefix', '/routes/1']);
-  await compact();
   await warden.backup();
-  expect((await follow(await call('get latest /routes/12 --put --yes'), '--yes')).stdout).toContain('1 of 1 restored');
+  await compact();
+  const missing = await call('get latest /routes/12 --put --yes');
+  expect((await follow(missing)).stderr).toContain('confirmation required');
+  expect((await follow(missing, '--yes')).stdout).toContain('1 of 1 restored');
   const asked = await call('get latest /routes/ --put-prefix --yes');
   expect(asked).toMatchObject({ code: 0, stdout: expect.stringContaining('nothing to put') });
   await follow(asked, '--yes');
   expect(await cluster.etcdctl(['get', '--prefix', '/routes/', '--print-value-only'])).toBe('11\n12\n21\n');
 });
 
-test.each(['the history of the backup', 'an older backup'])(
-  'a put from %s is suggested without --yes, and with its side effect',
-  async (place) => {
-    const prefix = `/${place.length}/`;
-    for (const key of ['price', 'retired']) await put(prefix + key, 'old');
-    await warden.backup();
-    await cluster.etcdctl(['del', `${prefix}retired`]);
-    await put(`${prefix}price`, 'new');
-    if (place === 'an older backup') await compact();
-    await warden.backup();
-    const asked = await call(`get latest ${prefix} --put-prefix --yes`);
-    expect(asked.stderr).toContain('also overwrites the keys with this prefix that have changed since revision');
-    if (place === 'an older backup') expect(asked.stderr).toContain(`such as ${prefix}price`);
-    for (const each of [asked, await call(`get latest ${prefix}retired --put --yes`)])
-      expect((await follow(each)).stderr).toContain('confirmation required');
-  },
-);
-
-test('a put that undoes an overwrite does not warn of an old deletion', async () => {
-  for (const key of ['kept', 'obsolete']) await put(`/limits/${key}`, 'good');
-  await warden.backup();
-  await cluster.etcdctl(['del', '/limits/obsolete']);
-  await compact();
-  await warden.backup();
-  await put('/limits/kept', 'bad');
-  const { stdout, stderr } = await call('get latest /limits/ --put-prefix --yes');
-  expect(stdout).toContain('1 of 1 restored');
-  expect(stderr).not.toContain('deleted');
-});
-
 test('a deleted plain key is found although it is named like a Kubernetes object', async () => {
-  await cluster.etcdctl(['del', '--prefix', '/registry/']);
-  await put('services/web', 'address');
-  await cluster.etcdctl(['del', 'services/web']);
-  await warden.backup();
-  expect((await follow(await call('get latest services/web --raw'))).stdout).toBe('address');
+  for (const hasKubernetes of [true, false]) {
+    if (!hasKubernetes) await cluster.etcdctl(['del', '--prefix', '/registry/']);
+    await put('services/web', 'address');
+    await cluster.etcdctl(['del', 'services/web']);
+    expect((await call('undelete services/web --yes')).stdout).toContain('1 of 1 restored');
+  }
 });
 
 describe('encrypted Secrets', () => {

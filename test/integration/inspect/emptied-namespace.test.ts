@@ -1,10 +1,7 @@
 // @programs etcd-3.6
-/** Deletes the contents of a namespace before the namespace, as Helm and Flux do, and follows the hints of `get`. */
-import { rmSync, utimesSync } from 'node:fs';
-import { join } from 'node:path';
+/** Deletes the contents of a namespace before the namespace, as Helm and Flux do, and follows what `undelete` prints. */
+import { utimesSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { indexKey } from '../../../src/format/object-keys.ts';
-import { Past } from '../../../src/inspect/before-deletion/past.ts';
 import { storeChangesSince } from '../../support/backups/stored-changes.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { encode } from '../../support/etcd/protobuf.ts';
@@ -27,6 +24,7 @@ afterAll(() => cluster?.stop());
 beforeEach(async () => {
   warden = product({ directory: temporaryDirectory('emptied'), cluster, clusterOptions: { retention: { keepWithin: '2d' } } });
   await cluster.etcdctl(['del', '--prefix', '/registry/']);
+  await put('/registry/namespaces/default', { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'default' } });
   await putConfigMap('app', {}, 'other');
   await putNamespace();
   await putConfigMap('app');
@@ -64,13 +62,13 @@ async function compact(): Promise<void> {
 }
 
 function ask(): Promise<CliResult> {
-  return runInProcess(['get', 'latest', 'namespace/shop', '--config', warden.configPath]);
+  return runInProcess(['undelete', 'namespace/shop', '--config', warden.configPath]);
 }
 
 /** Runs each suggested `get` up to its pipe, and returns the names of the objects in the namespace that it prints. */
-async function followAll({ stderr }: CliResult, codes: readonly number[] = []): Promise<string[][]> {
+async function followAll({ stdout: screen }: CliResult, codes: readonly number[] = []): Promise<string[][]> {
   const results: string[][] = [];
-  for (const [, line] of stderr.matchAll(/`etcd-warden (get [^`|]+)/g)) {
+  for (const [, line] of screen.matchAll(/^ {2}etcd-warden (get [^|]+)/gm)) {
     const { stdout, code } = await runInProcess(line!.trim().split(' '));
     expect(code, line).toBe(codes[results.length] ?? 0);
     results.push([...stdout.matchAll(/^ {2}name: (.+)$/gm)].map(([, name]) => name!).filter((name) => name !== 'shop'));
@@ -78,7 +76,7 @@ async function followAll({ stderr }: CliResult, codes: readonly number[] = []): 
   return results;
 }
 
-test.each(['the history of the backup', 'the change log', 'an older backup'])(
+test.each(["etcd's history", 'the change log', 'an older backup'])(
   'objects that were deleted before their namespace are found in %s, and a second command restores them',
   async (place) => {
     await putConfigMap('kept');
@@ -93,8 +91,8 @@ test.each(['the history of the backup', 'the change log', 'an older backup'])(
     }
     await warden.backup();
     const asked = await ask();
-    expect(asked.code).toBe(10);
-    expect(asked.stderr).toMatch(/after 2 objects in it had been deleted[^]*That lacks configmaps\/(login|app), configmaps\/(login|app),/);
+    expect(asked.code).toBe(0);
+    expect(asked.stdout).toMatch(/That lacks configmaps\/(login|app), configmaps\/(login|app),/);
     expect(await followAll(asked)).toEqual([['kept'], ['app', 'kept', 'login']]);
   },
 );
@@ -140,7 +138,7 @@ test('a deletion an hour earlier is not named, but a recent one is, even of an o
   utimesSync(late.path, new Date(), new Date());
   vi.useRealTimers();
   const asked = await ask();
-  expect(asked.stderr).toContain('after 1 object in it had been deleted');
+  expect(asked.stdout).toContain('That lacks configmaps/new,');
   expect(await followAll(asked)).toEqual([[], ['new']]);
 });
 
@@ -172,7 +170,7 @@ test('a custom resource counts from its deletion timestamp, even if its definiti
   await deleteNamespace();
   await warden.backup();
   const asked = await ask();
-  expect(asked.stderr).toContain('That lacks releases.example.org/web, secrets/login,');
+  expect(asked.stdout).toContain('That lacks releases.example.org/web, secrets/login,');
   // The second command cannot decrypt the Secret.
   expect(await followAll(asked, [0, 3])).toEqual([['app'], ['app', 'owned', 'web']]);
 });
@@ -184,23 +182,7 @@ test('the second command restores the record of a Helm release from before its u
   await remove(configMap('app'), configMap('release'));
   await deleteNamespace();
   await warden.backup();
-  expect((await ask()).stderr).toContain(`before that: \`etcd-warden get latest -n shop --revision ${revision} `);
-});
-
-test('the former contents of a recreated namespace are searched only by calls that show them', async () => {
-  await remove(configMap('app'));
-  await deleteNamespace();
-  await putNamespace();
-  await putConfigMap('app');
-  await warden.backup();
-  const search = vi.spyOn(Past.prototype, 'historiesFrom');
-  onTestFinished(() => search.mockRestore());
-  const get = (...args: string[]): Promise<CliResult> => runInProcess(['get', 'latest', ...args, '--yaml', '--config', warden.configPath]);
-  expect(await get('configmaps', '-n', 'shop')).toMatchObject({ code: 0, stderr: '' });
-  expect(await get('namespace/shop')).toMatchObject({ code: 0, stderr: '' });
-  expect(search).not.toHaveBeenCalled();
-  expect((await get('-n', 'shop')).stderr).toContain('That lacks configmaps/app');
-  expect(search).toHaveBeenCalledOnce();
+  expect((await ask()).stdout).toContain(`instead:\n  etcd-warden get live -n shop --revision ${revision} `);
 });
 
 test('a finished request is named instead of printed, unless it is asked for', async () => {
@@ -234,14 +216,4 @@ test('a restore request is printed only by its name, whatever its status is', as
     expect(all.stdout).not.toContain('kind: RestoreSession');
   }
   expect((await get('restoresession/last-year')).stdout).toContain('kind: RestoreSession');
-});
-
-test('the hint says so if a backup that the search needs has no key index', async () => {
-  const { id } = await warden.backup();
-  rmSync(join(warden.disk, indexKey('main', id, 'none')));
-  await remove(configMap('app'));
-  await compact();
-  await deleteNamespace();
-  await warden.backup();
-  expect((await ask()).stderr).toContain('The quick search may have missed objects that were deleted before the namespace');
 });

@@ -53,6 +53,10 @@ function type(line: string): Promise<string> {
   return run('bash', ['-o', 'pipefail', '-c', `${tools}; { ${line}; } 2>&1; echo "exit code $?"`], { env, cwd: directory });
 }
 
+function pipesIn(screen: string): string[] {
+  return screen.match(/(?<=^ {2})etcd-warden get .+$/gm) ?? [];
+}
+
 function field(object: string, path: string): Promise<string> {
   return server.kubectl(['get', object, '-n', 'shop', '-o', `jsonpath={${path}}`]);
 }
@@ -89,8 +93,8 @@ test("a namespace that was deleted between two backups comes back with the guide
   await warden.backup();
 
   const first = await type(/^\$ (etcd-warden .+ namespace\/.+)$/m.exec(GUIDE)![1]!);
-  expect(first).toMatch(/the deletion of namespace shop began at revision \d+ \(20/);
-  const second = await type(/`(etcd-warden .+?)`/.exec(first)![1]!);
+  expect(first).toMatch(/The deletion of namespace shop began at revision \d+ \(20/);
+  const second = await type(pipesIn(first)[0]!);
   expect(second).toContain('exit code 0');
   expect(await type(/^ +(kubectl patch pv .+)$/m.exec(second)![1]!)).toContain('exit code 0');
 
@@ -102,6 +106,20 @@ test("a namespace that was deleted between two backups comes back with the guide
   // This needs the token, its service account and the RoleBinding.
   const token = atob(await field('secret/token', '.data.token'));
   expect(await server.kubectl(['--token', token, 'get', 'configmap/app', '-n', 'shop', '-o', 'jsonpath={.data.url}'])).toBe('last');
+});
+
+test("a namespace and an object come back from etcd's history, without a store", async () => {
+  await server.kubectl(['create', 'namespace', 'team']);
+  await server.kubectl(['create', 'configmap', 'app', '-n', 'team', '--from-literal=url=last']);
+  await server.kubectl(['create', 'secret', 'generic', 'login', '-n', 'team', '--from-literal=password=hunter2']);
+  const read = (object: string): Promise<string> => server.kubectl(['get', object, '-n', 'team', '-o', 'jsonpath={.data}']);
+  for (const target of ['namespace/team', 'configmap/app -n team']) {
+    await server.kubectl(['delete', ...target.split(' ')]);
+    const preview = await type(`unset ETCD_WARDEN_CONFIG; etcd-warden undelete ${target} --endpoints ${cluster.endpoints[0]}`);
+    expect(preview).toContain("Source: etcd's history");
+    expect(await type(`unset ETCD_WARDEN_CONFIG; ${pipesIn(preview)[0]}`)).toContain('exit code 0');
+    expect([await read('configmap/app'), await read('secret/login')]).toEqual(['{"url":"last"}', `{"password":"${btoa('hunter2')}"}`]);
+  }
 });
 
 test('kubectl replace undoes an overwritten ConfigMap, including its added keys', async () => {
@@ -145,10 +163,9 @@ describe('a Helm release', () => {
     expect(await type('helm install blog ./chart -n blog --create-namespace --set url=old')).toContain('exit code 0');
     expect(await type('helm uninstall blog -n blog && kubectl delete namespace blog')).toContain('exit code 0');
     await warden.backup();
-    const hint = await type('etcd-warden get latest namespace/blog');
+    const hint = await type('etcd-warden undelete namespace/blog');
     expect(hint).toContain('That lacks configmaps/app, secrets/sh.helm.release.v1.blog.v1,');
-    const pipe = [...hint.matchAll(/`(etcd-warden .+?)`/g)].at(-1)![1]!;
-    const restored = await type(pipe);
+    const restored = await type(pipesIn(hint).at(-1)!);
     expect(restored).toContain('exit code 0');
     expect(await type('helm status blog -n blog')).toContain('STATUS: uninstalling');
     expect(await type(/^ +(helm rollback .+)$/m.exec(restored)![1]!)).toContain('exit code 0');

@@ -89,6 +89,8 @@ export const COMMANDS = {
   report: { ...READS, args: () => ['report'], hasSucceeded: prints(/^backups +2 stored/m) },
   show: { ...READS, args: () => ['show', 'latest'], hasSucceeded: printsNewest },
   get: { ...READS, args: () => ['get', 'latest', '/app/key'], hasSucceeded: prints(/^new$/m) },
+  // It waits only briefly for the stores, because etcd has the value.
+  undelete: { ...IGNORES, codeWithFrom: 0, args: () => ['undelete', '/app/gone', '--dry-run'], hasSucceeded: prints(/1 key was deleted/) },
   keys: { ...READS, args: () => ['keys', 'latest', '/app/'], hasSucceeded: prints(/\/app\/key/) },
   history: { ...READS, args: () => ['history', 'latest', '/app/key', '--values'], hasSucceeded: prints(/\bold\b/) },
   diff: { ...READS, args: ({ ids }) => ['diff', ...ids], hasSucceeded: prints(/\/app\/key/) },

@@ -68,6 +68,8 @@ export async function createTemplate(cluster: Cluster): Promise<Template> {
   const configFile = join(directory, 'config.yaml');
   writeFileSync(configFile, JSON.stringify(configOf({ directory, cluster }, { position: 'last' })), { mode: 0o600 });
   const ids: string[] = [];
+  await cluster.etcdctl(['put', '/app/gone', 'last']);
+  await cluster.etcdctl(['del', '/app/gone']);
   for (const value of ['old', 'new']) {
     await cluster.etcdctl(['put', '/app/key', value]);
     ids.push((await runWarden(['backup', '--config', configFile, '--json'])).json<{ id: string }>().id);

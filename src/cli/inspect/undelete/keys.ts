@@ -1,0 +1,143 @@
+/** Undeletes a key or a prefix: finds the last values, and hands them to the writer of `get --put`. */
+import type { Backup } from '../../../catalog/types.ts';
+import { refused, type WardenError } from '../../../errors.ts';
+import { hex } from '../../../etcd/ids.ts';
+import { ownKeys } from '../../../etcd/kv/own-keys.ts';
+import { SAME_HISTORY } from '../../../format/history-comparison.ts';
+import type { DeletionGroup } from '../../../inspect/before-deletion/deletion-groups.ts';
+import { KeySearch } from '../../../inspect/before-deletion/key-search.ts';
+import { readLastValues } from '../../../inspect/before-deletion/last-values.ts';
+import { displayKey } from '../../../inspect/display/text.ts';
+import { liveAt } from '../../../inspect/revisions.ts';
+import type { KeyDirectory } from '../../../inspect/types.ts';
+import { count, plural } from '../../../util/words.ts';
+import type { CommandResult } from '../../command.ts';
+import { repeatCommand } from '../../rerun.ts';
+import type { GetInvocation, UndeleteInvocation } from '../flags.ts';
+import { getCommand } from '../get-command.ts';
+import { putKeys } from '../put.ts';
+import { withRecoveryPoint } from '../recovery-point.ts';
+import { LIVE, rangeOf, type WrittenKeys } from '../shared.ts';
+import { type Doubt, findDoubts } from './doubts.ts';
+import { asGet, commandFor, type UndeleteRequest } from './request.ts';
+import { existsResult, keysScreen, sourcesText } from './screen.ts';
+import { countsLeased, findDeletions, type FoundDeletions, nothingFoundError } from './search.ts';
+import { type RunningCluster, type Stored, withRunningCluster, withStored } from './sources.ts';
+
+export async function undeleteKeys(invocation: UndeleteInvocation, request: UndeleteRequest, keys: WrittenKeys): Promise<CommandResult> {
+  // The last state of a Kubernetes object can be older than its last value.
+  const onlyKey = keys.prefix || invocation.options.kubernetes === true ? undefined : keys.key;
+  return withRunningCluster(invocation, { range: rangeOf(keys), onlyKey }, (running) => undeleteKeysIn(invocation, request, keys, running));
+}
+
+export async function undeleteKeysIn(
+  invocation: UndeleteInvocation,
+  request: UndeleteRequest,
+  keys: WrittenKeys,
+  running: RunningCluster,
+): Promise<CommandResult> {
+  const { signal } = invocation.context;
+  const { history, config, view } = running;
+  const range = rangeOf(keys);
+  const isSingleKey = !keys.prefix;
+  const entry = isSingleKey ? await history.directory.find(keys.key, signal) : undefined;
+  if (entry !== undefined && liveAt(entry, history.held.last) !== undefined) return existsResult(displayKey(keys.key), hex(view.clusterId));
+  const search = await KeySearch.start(history, { ranges: [range], own: ownKeys(config.keyPrefix), last: request.last }, signal);
+  const filter = { from: request.from, includesLeased: countsLeased(invocation, isSingleKey) };
+  const isAdvisory = request.sinceMs === undefined && search.deleted.isSettled(filter);
+  return withStored(asPut(invocation, keys, 'latest'), { running, range, isAdvisory }, async (stored) => {
+    const found = await findDeletions(invocation, { request, running, stored, search, isSingleKey });
+    if (found.deletion === undefined) throw noKeysError(invocation, keys, found);
+    return write(invocation, { request, keys, running, stored, found, deletion: found.deletion });
+  });
+}
+
+function asPut(invocation: UndeleteInvocation, { prefix }: WrittenKeys, source: string, revision?: bigint): GetInvocation {
+  return asGet(invocation, { source, revision, options: { onlyMissing: true, ...(prefix ? { putPrefix: true } : { put: true }) } });
+}
+
+interface Undeletion {
+  readonly request: UndeleteRequest;
+  readonly keys: WrittenKeys;
+  readonly running: RunningCluster;
+  readonly stored: Stored;
+  readonly found: FoundDeletions;
+  readonly deletion: DeletionGroup;
+}
+
+async function write(invocation: UndeleteInvocation, undeletion: Undeletion): Promise<CommandResult> {
+  const { options } = invocation;
+  const { request, keys, running, stored, found, deletion } = undeletion;
+  const usesStores = found.keys.some(({ source }) => source.kind !== 'etcd');
+  const origin = usesStores && stored.kind !== 'none' ? stored : undefined;
+  const put = equivalentGet(invocation, undeletion);
+  const doubts = findDoubts(invocation, { ...undeletion, sinceMs: request.sinceMs, staleCommand: () => getCommand(put, {}) });
+  const directory = await openValues(invocation, undeletion);
+  try {
+    const result = await putKeys(put, {
+      ...keys,
+      directory,
+      at: found.keys.reduce((newest, { put: { main } }) => (main > newest ? main : newest), 0n),
+      snapshot: { name: sourcesText(found.keys), backup: origin?.sources.backup },
+      backups: stored.kind === 'none' ? [] : (stored.sources.catalog?.backups ?? []),
+      known: { view: running.view, same: origin?.same ?? SAME_HISTORY },
+      findRefusal: async () => (options.yes === true ? refusalOf(doubts) : undefined),
+      commandWith: (flag) => commandFor(invocation, `${deletion.first}-${deletion.last}`, flag),
+      screen: keysScreen(invocation, { found, deletion, doubts }),
+    });
+    const isIncomplete = found.valueless > 0 && options.dryRun !== true;
+    return isIncomplete && result.exitCode === 0 ? { ...result, exitCode: 3 } : result;
+  } finally {
+    await directory.close();
+  }
+}
+
+/** Returns the `get` that reads the state before the deletion, or the nearest earlier one if the values may be stale. */
+function equivalentGet(invocation: UndeleteInvocation, { keys, stored, found, deletion }: Undeletion): GetInvocation {
+  const stale = found.keys.find(({ isExact }) => !isExact);
+  if (stale?.source.kind === 'backup' && stored.kind === 'unrelated') return asPut(invocation, keys, stale.source.backup.id);
+  const point = found.past.lastPointIn({ first: 1n, last: (stale ?? deletion).intactUntil });
+  if (point?.backup === undefined) return asPut(invocation, keys, point === undefined ? 'latest' : LIVE, point?.revision);
+  const isWholeBackup = String(point.revision) === point.backup.manifest.revision;
+  return asPut(invocation, keys, point.backup.id, isWholeBackup ? undefined : point.revision);
+}
+
+function openValues(invocation: UndeleteInvocation, { keys, running, stored, found }: Undeletion): Promise<KeyDirectory> {
+  const { options, context } = invocation;
+  const range = rangeOf(keys);
+  async function withBackup({ id }: Backup, read: (directory: KeyDirectory) => Promise<void>): Promise<void> {
+    if (stored.kind === 'none') return;
+    const whole = { at: undefined, revision: undefined };
+    await withRecoveryPoint(asPut(invocation, keys, id), stored.sources, id, whole, ({ directory }) => read(directory));
+  }
+  context.progress({ step: 'read', message: `reading ${count(found.keys.length, 'value')}` });
+  const skipsTerminating = options.kubernetes === true;
+  return readLastValues(found.keys, {
+    past: found.past,
+    range,
+    scratch: running.scratch,
+    withBackup,
+    skipsTerminating,
+    signal: context.signal,
+  });
+}
+
+function refusalOf([doubt]: readonly Doubt[]): WardenError | undefined {
+  return doubt && refused(doubt.message, `nothing was written. ${doubt.hint}`);
+}
+
+function noKeysError(invocation: UndeleteInvocation, { key, prefix }: WrittenKeys, found: FoundDeletions): WardenError {
+  const { leased, valueless, earlier } = found;
+  const withFlag = (flag: string): string => `\`${repeatCommand(invocation, [flag], ['--yes'])}\``;
+  const hints = [
+    valueless > 0 &&
+      `${count(valueless, 'key was', 'keys were')} deleted, but no source has ${plural(valueless, 'its value', 'their values')}`,
+    earlier[0] !== undefined && `there is an earlier deletion: \`${commandFor(invocation, String(earlier[0].first))}\``,
+    prefix &&
+      leased > 0 &&
+      `${count(leased, 'missing key')} had a lease, and may have expired. To write such keys without it: ${withFlag('--without-lease')}`,
+    !prefix && `if it is a prefix: ${withFlag('--prefix')}`,
+  ].filter((hint) => hint !== false);
+  const what = prefix ? `key with the prefix ${displayKey(key)} that is still missing` : `key ${displayKey(key)}`;
+  return nothingFoundError(what, found, hints);
+}
