@@ -12,11 +12,12 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import type { WatchResponse } from '../../etcd/transport/watch-parser.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
 import type { Store } from '../../store/types.ts';
+import { Backlog, PROGRESS_INTERVAL_MS } from './backlog.ts';
 import { type Break, RevisionChain } from './revision-chain.ts';
 import { Leases } from './leases.ts';
 import { connectToCluster } from './start-position.ts';
 import { SegmentSpool, type SegmentSpoolOptions } from './segment-spool.ts';
-import { Tail } from '../segments/frames.ts';
+import { encodeAbsence, Tail } from '../segments/frames.ts';
 import { type UploadOptions, Uploads } from './uploads.ts';
 
 export interface RecordRequest extends Omit<SegmentSpoolOptions, 'cluster' | 'uploads' | 'leases' | 'syncedMs' | 'earlier'> {
@@ -37,8 +38,6 @@ export interface RaftPosition {
   readonly index: bigint;
 }
 
-/** How often an idle watch must show that it is alive. */
-const PROGRESS_INTERVAL_MS = 5_000;
 const RETRY_MS = 500;
 const MAX_RETRY_MS = 10_000;
 /** After a crash of all members, the newest entries may be counted again. */
@@ -56,6 +55,7 @@ export class Recorder {
   readonly #chain: RevisionChain;
   readonly #tail: Tail;
   readonly #leases: Leases;
+  readonly #backlog = new Backlog();
   readonly spool: SegmentSpool;
   #client: MemberClient | undefined;
   #broken: Break | undefined;
@@ -138,6 +138,7 @@ export class Recorder {
         return;
       }
       this.#chain.restart();
+      this.#backlog.startWatch(observed.revision);
       await watchMember(access, {
         endpoint,
         from: this.#chain.from,
@@ -163,6 +164,9 @@ export class Recorder {
 
   /** Must not throw, because the watch would treat that as a member failure. */
   #take(response: WatchResponse): Promise<void> | 'stop' | undefined {
+    const nowMs = this.#request.now().getTime();
+    this.#backlog.observe(response, nowMs);
+    const isLate = this.#backlog.continuesAfter(this.#chain.last, nowMs);
     const { entries, records, last, leases, broken, restartWatch } = this.#chain.take(response);
     if (broken !== undefined) return this.#break(broken, response);
     if (restartWatch === true) return 'stop';
@@ -170,10 +174,11 @@ export class Recorder {
       this.#failure = new WardenError('etcd-failed', `the member canceled the watch: ${response.cancelReason || 'no reason given'}`);
       return 'stop';
     }
-    const full = records === 0 ? undefined : this.spool.take(entries, leases, last);
+    const dated = isLate ? [encodeAbsence(this.#syncedMs ?? 0), ...entries] : entries;
+    const full = records === 0 ? undefined : this.spool.take(dated, leases, last);
     // While older changes are still to come, the header is ahead of them.
-    if (!response.fragment && last >= response.revision) {
-      this.#syncedMs = this.#request.now().getTime();
+    if (!response.fragment && last >= response.revision && !this.#backlog.continuesAfter(last, nowMs)) {
+      this.#syncedMs = nowMs;
       this.#failure = undefined;
     }
     if (this.spool.failure !== undefined) return 'stop';

@@ -72,6 +72,7 @@ export class SegmentSpool {
   /** Each mark records that the recorder was caught up to a revision at a time. Oldest first. */
   #marks: { readonly revision: bigint; readonly timeMs: number }[] = [];
   #storedMs: number | undefined;
+  #takenMs = 0;
   /** Entries for the next local segment that has changes. */
   #extra: Buffer[] = [];
   #links: readonly string[] = [];
@@ -129,7 +130,8 @@ export class SegmentSpool {
     this.#options.leases.track(leases, leaseEntries);
     this.#taken = last;
     const appended = [...this.#linked(), ...this.#extra.splice(0), ...leaseEntries.drain(), ...entries];
-    const full = localSegment.append(appended, last, now().getTime());
+    this.#takenMs = now().getTime();
+    const full = localSegment.append(appended, last, this.#takenMs);
     if (localSegment.bytes >= sizeBytes) this.#rotate();
     this.#warn();
     return full;
@@ -183,7 +185,9 @@ export class SegmentSpool {
       this.#closedBytes += open.localSegment.bytes;
       const records = this.#options.earlier();
       this.#links = records.slice(-LINK_FINGERPRINTS);
-      this.#closing = this.#closing.then(() => this.#finish(open, records));
+      // The last mark claims that no later write existed. The recorder does not know that for the time since it was last caught up.
+      const seenMs = Math.max(this.#takenMs, mark.timeMs);
+      this.#closing = this.#closing.then(() => this.#finish(open, records, seenMs));
     }
     this.#closing = this.#closing.then(() => {
       if (timeMs === undefined || this.#failure !== undefined) return;
@@ -192,15 +196,15 @@ export class SegmentSpool {
     });
   }
 
-  async #finish({ localSegment, leaseEntries }: OpenSegment, records: readonly string[]): Promise<void> {
-    const { generationId, logger, now, uploads } = this.#options;
+  async #finish({ localSegment, leaseEntries }: OpenSegment, records: readonly string[], seenMs: number): Promise<void> {
+    const { generationId, logger, uploads } = this.#options;
     try {
       // A key without its lease would never expire after a restore.
       await leaseEntries.settled();
       // After a failure, later segments would leave a gap.
       if (this.#failure !== undefined) return;
       const counted = localSegment.bytes;
-      void localSegment.append(leaseEntries.drain(), localSegment.last, now().getTime());
+      void localSegment.append(leaseEntries.drain(), localSegment.last, seenMs);
       this.#closedBytes += localSegment.bytes - counted;
       await localSegment.close();
       this.#saved = localSegment.last;

@@ -25,6 +25,8 @@ export type SegmentEntry =
   | { readonly kind: 'record'; readonly key: Buffer; readonly value: Buffer }
   /** The recorder had this revision at this time. */
   | { readonly kind: 'time'; readonly timeMs: number; readonly revision: bigint }
+  /** The records up to the next time mark arrived late. The recorder was last caught up at `sinceMs`; 0 if that is unknown. */
+  | { readonly kind: 'absence'; readonly sinceMs: number }
   /** A lease that a record refers to. `ttl` is the granted TTL in seconds, or 0n if the lease had already expired. */
   | { readonly kind: 'lease'; readonly id: bigint; readonly ttl: bigint }
   /** A member's HashKV response. */
@@ -43,6 +45,7 @@ const LETTERS = {
   put: 0x50,
   delete: 0x44,
   time: 0x54,
+  absence: 0x41,
   lease: 0x4c,
   hash: 0x43,
   earlier: 0x46,
@@ -79,6 +82,10 @@ function beginRecord(entry: Buffer, revision: Buffer, valueLength: number): Buff
 
 export function encodeTime(timeMs: number, revision: bigint): Buffer {
   return numbers(LETTERS.time, [BigInt(timeMs), revision]);
+}
+
+export function encodeAbsence(sinceMs: number): Buffer {
+  return numbers(LETTERS.absence, [BigInt(sinceMs)]);
 }
 
 export function encodeLease(id: bigint, ttl: bigint): Buffer {
@@ -229,6 +236,8 @@ function decode(entry: Buffer, name: string): SegmentEntry | undefined {
     }
     case LETTERS.time:
       return { kind: 'time', timeMs: Number(number(0)), revision: number(1) };
+    case LETTERS.absence:
+      return { kind: 'absence', sinceMs: Number(number(0)) };
     case LETTERS.lease:
       return { kind: 'lease', id: number(0), ttl: number(1) };
     case LETTERS.hash:

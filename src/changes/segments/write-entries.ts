@@ -5,6 +5,7 @@ import type { Signer } from '../../format/signatures.ts';
 import { mainOf, subOf } from '../../mvcc/revision.ts';
 import {
   damaged,
+  encodeAbsence,
   encodeEarlier,
   encodeHash,
   encodeHeader,
@@ -59,8 +60,7 @@ export async function writeEntries(
       await write(writer, encodeRecordStart(before, entry.value.length), entry.value);
     } else if (entry.kind === 'earlier' && tail.contradictsAny(entry.records)) {
       throw divergenceError(target, revision);
-    } else if (entry.kind === 'time' || entry.kind === 'lease' || entry.kind === 'hash' || entry.kind === 'earlier')
-      await write(writer, encoded(entry));
+    } else if (entry.kind !== 'header' && entry.kind !== 'signature' && entry.kind !== 'end') await write(writer, encoded(entry));
   }
   if (revision !== last) throw damaged(target.cluster, `revisions ${revision + 1n} to ${last} are missing`);
   await writer.end(last, records);
@@ -78,7 +78,8 @@ async function write(writer: SegmentWriter, ...parts: readonly Buffer[]): Promis
   }
 }
 
-function encoded(entry: Extract<SegmentEntry, { readonly kind: 'time' | 'lease' | 'hash' | 'earlier' }>): Buffer {
+function encoded(entry: Exclude<SegmentEntry, { readonly kind: 'header' | 'record' | 'signature' | 'end' }>): Buffer {
+  if (entry.kind === 'absence') return encodeAbsence(entry.sinceMs);
   if (entry.kind === 'earlier') return encodeEarlier(entry.records);
   if (entry.kind === 'time') return encodeTime(entry.timeMs, entry.revision);
   return entry.kind === 'lease' ? encodeLease(entry.id, entry.ttl) : encodeHash(entry.revision, entry.compactRevision, entry.hash);

@@ -18,6 +18,7 @@ export interface Recording {
   covers(timeMs: number): boolean;
   /** Whether this store may have a part of the change log. */
   mayUse(store: string): boolean;
+  readonly isOwnKey: (key: Buffer) => boolean;
   /** @returns the member or the directory in which clients have written after this revision */
   findLaterWrites(clusterId: string, revision: bigint): Promise<string | undefined>;
 }
@@ -32,14 +33,15 @@ export function recordingOf(
   const keepMs = settings?.changes.keepMs;
   const isOff = config.file !== undefined && settings !== undefined && keepMs === undefined;
   const backupOnly = keepMs === undefined ? [] : settings!.backup.stores.filter((store) => !settings!.changes.stores.includes(store));
+  const isOwnKey = settings === undefined ? () => false : ownKeys(settings.keyPrefix);
   return {
+    isOwnKey,
     covers: (timeMs) => keepMs !== undefined && timeMs >= now().getTime() - keepMs,
     mayUse: (store) => !isOff && !backupOnly.includes(store),
     async findLaterWrites(clusterId, revision) {
       if (isOff) return undefined;
       const { findLaterWrites } = await import('./later-writes.ts');
       const { access = settings && accessOf(settings), directories = [] } = places;
-      const isOwnKey = settings === undefined ? () => false : ownKeys(settings.keyPrefix);
       return findLaterWrites({ clusterId, revision, access, directories, isOwnKey }, signal);
     },
   };
@@ -74,24 +76,29 @@ export interface GapEvidence {
 
 /**
  * - `exact`: `revision` is the data of that time.
+ * - `continued`: the change log has the next revision, and dates it after that time.
  * - `unrecorded`: the time is before the recovery window, or after recording was turned off. Only backups exist there.
  * - `gap`: later writes exist, and the change log lacks the next one.
  * - `end`: nothing is stored after `revision`. The cluster may have been idle.
  */
-export type Placement = 'exact' | 'unrecorded' | 'gap' | 'end';
+export type Placement = 'exact' | 'continued' | 'unrecorded' | 'gap' | 'end';
 
 export function placementOf(evidence: GapEvidence): Placement {
   const { timeMs, revision, bracket, marks, bases, segments, lost } = evidence;
-  const wasStillNewest = marks.some((mark) => mark.revision === revision && mark.timeMs >= timeMs);
-  if (wasStillNewest) return 'exact';
+  if (lastSeenMs(revision, marks) >= timeMs) return 'exact';
   if (!isWithinRecording(evidence)) return 'unrecorded';
   if (bracket.before.revision > revision) return 'gap';
 
   const hasNextChange = segments.some(({ first, last }) => first <= revision + 1n && last > revision);
-  if (hasNextChange) return 'exact';
+  if (hasNextChange) return 'continued';
   const hasLaterBackup = bracket.after !== undefined || bases.some((base) => base.revision > revision);
   const hasLaterSegment = [...segments, ...lost].some(({ last }) => last > revision);
   return hasLaterBackup || hasLaterSegment ? 'gap' : 'end';
+}
+
+/** @returns 0 if no mark has this revision */
+export function lastSeenMs(revision: bigint, marks: readonly TimeMark[]): number {
+  return marks.reduce((latest, mark) => (mark.revision === revision ? Math.max(latest, mark.timeMs) : latest), 0);
 }
 
 function isWithinRecording({ revision, bracket, bases, segments, lost, isRecorded = false }: GapEvidence): boolean {

@@ -4,11 +4,12 @@ import { GENERATION_TWO, type ManifestFields } from '../../../test/support/backu
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { writeSegment } from '../../../test/support/backups/change-log.ts';
 import { readCatalog } from '../../catalog/load.ts';
-import { encodeRecordStart, encodeTime } from '../../changes/segments/frames.ts';
+import { encodeAbsence, encodeRecord, encodeRecordStart, encodeTime } from '../../changes/segments/frames.ts';
 import { damageMarkKey } from '../../changes/segments/segments.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import type { Manifest } from '../../format/types.ts';
 import { WardenError } from '../../errors.ts';
+import { encodeKeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { withFailedListing } from '../../store/failed-listing.ts';
 import type { BackupSelector } from '../choose-backup.ts';
@@ -64,6 +65,31 @@ function record(first: number, last: number, begin: string, on: readonly MemoryS
   return key;
 }
 
+const isOwnKey = (key: Buffer): boolean => key.toString() === 'own';
+
+/**
+ * Records one write for each key, and one time mark for all of them.
+ * @param awaySinceMs undefined: without the entry of an absence
+ */
+function catchUp(first: number, keys: readonly string[], time: string, awaySinceMs?: number): void {
+  const last = BigInt(first + keys.length - 1);
+  const records = keys.map((key, index) => {
+    const main = BigInt(first + index);
+    const fields = { createRevision: main, modRevision: main, version: 1n, value: Buffer.alloc(0), lease: 0n, unknown: [] };
+    return encodeRecord(encodeRevision({ main, sub: 0n, tombstone: false }), encodeKeyValue({ ...fields, key: Buffer.from(key) }));
+  });
+  const entries = [...(awaySinceMs === undefined ? [] : [encodeAbsence(awaySinceMs)]), ...records, encodeTime(ms(time), last)];
+  const { key, body } = writeSegment({
+    cluster: 'prod',
+    lineage: eight!.lineage,
+    first: BigInt(first),
+    last,
+    entries,
+    records: keys.length,
+  });
+  for (const store of stores) store.objects.set(key, { body, modified: new Date(ms(time) + 5_000) });
+}
+
 async function choose(selector: BackupSelector, notes: string[] = [], recording: Partial<Recording> = {}): Promise<ChosenRecoveryPoint> {
   const catalog = await readCatalog(stores, 'prod', { signal });
   const command = (...args: readonly string[]): string => `restore ${args.join(' ')}`;
@@ -73,7 +99,7 @@ async function choose(selector: BackupSelector, notes: string[] = [], recording:
     signal,
     now: NOW,
     command,
-    recording: { covers: () => false, mayUse: () => true, findLaterWrites: async () => undefined, ...recording },
+    recording: { covers: () => false, mayUse: () => true, isOwnKey, findLaterWrites: async () => undefined, ...recording },
     note: (each) => void notes.push(each),
   });
 }
@@ -118,6 +144,54 @@ describe('a time without a zone', () => {
   test('a time more than five minutes in the future is refused', async () => {
     await expect(choose({ at: '2026-11-22T20:36Z' })).rejects.toMatchObject({ hint: expect.stringContaining('latest') });
     expect((await choose({ at: '2026-11-22T20:34Z' })).backup.id).toBe(ten!.id);
+  });
+});
+
+describe('a time while the recorder was away', () => {
+  beforeEach(() => void record(301, 310, '10:01:00.000'));
+  const revisionAt = async (time: string) => (await choose({ at: `2026-11-22T${time}Z` })).recoveryPoint?.revision;
+  const refusal = (before: string, after: string) => ({
+    code: 'refused',
+    message: expect.stringContaining('the recorder was away until 2026-11-22T12:00:0'),
+    hint: expect.stringContaining(`run \`restore ${before}\`. For the first point after it, run \`restore ${after}\``),
+  });
+  const upTo = (revision: number): string => `${ten!.id} --revision ${revision}`;
+
+  test('is refused with the commands for both ends, also during the catch-up', async () => {
+    catchUp(311, ['own'], '12:00:00.000', 0);
+    catchUp(312, ['order'], '12:00:02.000', 0);
+    catchUp(313, ['order', 'own'], '12:00:04.000', 0);
+    record(315, 320, '12:01:00.000');
+    await expect(revisionAt('11:00')).rejects.toMatchObject(refusal(upTo(310), upTo(314)));
+    await expect(revisionAt('12:00:03')).rejects.toMatchObject(refusal(upTo(312), upTo(314)));
+    expect([await revisionAt('10:10'), await revisionAt('12:00:30')]).toEqual([310n, 314n]);
+  });
+
+  test('is refused if only a mark for several revisions shows the absence, but a short lag is none', async () => {
+    catchUp(311, ['order', 'order'], '12:00:00.000');
+    catchUp(313, ['order', 'order'], '12:00:00.500');
+    await expect(revisionAt('11:00')).rejects.toMatchObject(refusal(upTo(310), upTo(314)));
+    expect(await revisionAt('12:00:00.200')).toBe(312n);
+  });
+
+  test('is accepted if no client has written meanwhile', async () => {
+    catchUp(311, ['own', 'own'], '12:00:00.000', 0);
+    catchUp(313, ['order'], '12:30:00.000');
+    expect(await revisionAt('11:00')).toBe(310n);
+  });
+
+  test('begins when the recorder was last caught up', async () => {
+    catchUp(311, ['order'], '12:00:00.000', ms('11:30:00.000'));
+    expect(await revisionAt('11:30')).toBe(310n);
+    await expect(revisionAt('11:31')).rejects.toMatchObject(refusal(upTo(310), upTo(311)));
+  });
+
+  test('lies between the backups of that period', async () => {
+    catchUp(311, ['own', 'order', 'order'], '12:00:00.000', 0);
+    const [first, second] = [backup('10:30:00.000', 311), backup('11:00:00.000', 312)];
+    expect(await revisionAt('10:20')).toBe(310n);
+    await expect(revisionAt('10:40')).rejects.toMatchObject(refusal(first.id, second.id));
+    await expect(revisionAt('11:10')).rejects.toMatchObject(refusal(second.id, `${second.id} --revision 313`));
   });
 });
 
@@ -241,6 +315,24 @@ describe('choosing the point in time', () => {
     expect((await choose({ at: '2026-11-22T10:05Z' }, [], { covers: () => true })).recoveryPoint?.revision).toBe(305n);
     expect((await choose({ at: 'now' })).recoveryPoint?.revision).toBe(310n);
     expect((await choose({ at: '2026-11-22T11:00Z' }, [], { mayUse: (store) => store === 'local' })).recoveryPoint?.revision).toBe(310n);
+  });
+
+  test('`now` is refused, with the command for the newest backup, if the only store of the log cannot be read', async () => {
+    record(301, 310, '10:01:00.000', [stores[1]!]);
+    stores[1] = withFailedListing(stores[1]!, new Error('no route')) as MemoryStore;
+    await expect(choose({ at: 'now' })).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringContaining('store other may contain more changes'),
+      hint: `for the newest backup alone, as with --latest, run \`restore ${ten!.id}\``,
+    });
+    expect((await choose({ at: 'now' }, [], { mayUse: (store) => store === 'local' })).backup.id).toBe(ten!.id);
+  });
+
+  test('`now` is refused if the stores lack the configured log altogether, and the cluster has later writes', async () => {
+    const findLaterWrites = async () => '/var/lib/etcd';
+    await expect(choose({ at: 'now' }, [], { covers: () => true, findLaterWrites })).rejects.toMatchObject({ code: 'refused' });
+    for (const recording of [{ covers: () => true }, { findLaterWrites }])
+      expect((await choose({ at: 'now' }, [], recording)).backup.id).toBe(ten!.id);
   });
 
   test('`now` is the end of the change log, or the newest backup without one', async () => {

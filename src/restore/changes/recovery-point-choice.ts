@@ -22,7 +22,7 @@ import {
   type StoredSegment,
 } from '../../changes/segments/segments.ts';
 import { dataTimeMs, firstRevision } from '../../changes/recovery-window.ts';
-import { WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import {
   asksForLatest,
@@ -38,10 +38,12 @@ import {
 } from '../choose-backup.ts';
 import type { LeftOut } from '../plan/types.ts';
 import { ChangesError, type RecoveryPoint, recoveryPointOf } from './recovery-point.ts';
-import { findReplacement, type Gap, gapError, placementOf, type Recording } from './gap.ts';
+import { findAbsence } from './absence.ts';
+import { findReplacement, type Gap, gapError, lastSeenMs, placementOf, type Recording } from './gap.ts';
 import { newestPointAfter } from '../../changes/newest-point.ts';
 
 const WAIT_FOR_UPLOAD = 'If the daemon still runs, wait for its next upload (changes.every), and rerun the command';
+const FIND_REVISION = '`etcd-warden changes` lists the revisions in between';
 
 /** An older backup, with the change log replayed up to this revision. */
 export interface Substitute {
@@ -163,7 +165,11 @@ async function choose(
   const missing = unreachable.map(({ store, error }) => `store ${store} may contain more changes, but cannot be read: ${error.message}`);
   const lacksLogStore = unreachable.some(({ store }) => options.recording.mayUse(store));
   const known = { catalog, segments, lost: lostSegments(stored), missing, lacksLogStore };
-  if (asksForLogEnd(selector)) return withReachedTime(chooseLogEnd(known, asBackup()), options);
+  if (asksForLogEnd(selector)) {
+    const latest = asBackup();
+    await requireLog(known, latest.backup, options);
+    return withReachedTime(chooseLogEnd(known, latest), options);
+  }
   if (time !== undefined) return (await chooseByTime(known, time, options)) ?? asBackup(missing);
   if (segments.length === 0 && known.lost.length === 0) return asBackup();
   const historyOf = (generationId: string, among?: readonly Backup[]): History => historyIn(known, generationId, among);
@@ -187,6 +193,21 @@ async function choose(
     return withReachedTime(toRevision(known, restorePath, revision, missing), options);
   }
   return withReachedTime(chooseByRevision(known, revision!, historyOf, { ...options, asBackup }), options);
+}
+
+/** Without any part of its change log, the newest backup must not pass for the end of that log. */
+async function requireLog(known: AllGenerations, backup: Backup, options: ChooseRecoveryPointOptions): Promise<void> {
+  const { recording, now, rerun = options.command } = options;
+  const isPartOfLog = ({ generationId, stores }: StoredSegment): boolean =>
+    generationId === backup.generationId && stores.some((store) => recording.mayUse(store));
+  if (known.segments.some(isPartOfLog)) return;
+  const hint = `for the newest backup alone, as with --latest, run \`${rerun(backup.id)}\``;
+  if (known.lacksLogStore) throw refused(['the end of the change log is unknown', ...known.missing].join('; '), hint);
+  // The mount point of a missing share is readable, and empty.
+  if (!recording.covers(now.getTime())) return;
+  const { clusterId, revision } = backup.manifest;
+  const place = await recording.findLaterWrites(clusterId, BigInt(revision));
+  if (place !== undefined) throw refused(`no change log continues ${backup.id} in these stores, but ${place} has later writes`, hint);
 }
 
 /** Continues the newest backup with all of its change log. */
@@ -275,9 +296,10 @@ async function chooseByTime(known: AllGenerations, time: string, options: Choose
   if (history.segments.length === 0 && lost.length === 0 && !isRecorded) return undefined;
 
   const backups = own.filter((backup) => backup.generationId === generationId);
-  const logMarks = await readMarksNear(history.segments, timeMs, options).catch((error: unknown) => {
+  const rethrow = (error: unknown): never => {
     throw withNewestBackupHint(error, history.bases, timeMs, options);
-  });
+  };
+  const logMarks = await readMarksNear(history.segments, timeMs, options).catch(rethrow);
   const allMarks = [...marksOf(backups), ...logMarks];
   const bracket = bracketTime(allMarks, timeMs);
   if (bracket === undefined) return undefined;
@@ -287,7 +309,8 @@ async function chooseByTime(known: AllGenerations, time: string, options: Choose
   if (restorePath === undefined) return undefined;
 
   // A lagging member still reports an old revision, so its marks do not show that the cluster was idle.
-  const marks = [...marksOf(backups.filter(isEligible)), ...logMarks];
+  const backupMarks = marksOf(backups.filter(isEligible));
+  const marks = [...backupMarks, ...logMarks];
   const placement = placementOf({ ...history, timeMs, revision, bracket, marks, lost, isRecorded });
   const requested = new Date(timeMs).toISOString();
   const precision =
@@ -298,15 +321,24 @@ async function chooseByTime(known: AllGenerations, time: string, options: Choose
   const chosen = toRevision(known, restorePath, revision, [precision, ...unrecorded, ...known.missing], bracket);
 
   const replacement = placement === 'end' ? findReplacement(known.catalog, chosen.backup, timeMs) : undefined;
-  const withGap = (cause: string, advice?: string): Candidate => {
-    const seenMs = marks.reduce((latest, mark) => (mark.revision === revision ? Math.max(latest, mark.timeMs) : latest), 0);
+  const seenMs = lastSeenMs(revision, marks);
+  const withGap = (cause: string, advice?: string, next = after): Candidate => {
     const lastSeen = seenMs === 0 ? '' : `, last seen at ${new Date(seenMs).toISOString()}`;
     const reason = [`${requested} is in a gap of the change log: ${cause} after revision ${revision}${lastSeen}`, ...known.missing];
-    const later = after === undefined ? replacement && [replacement.id] : sourceArgsOf(after, history);
+    const later = next === undefined ? replacement && [replacement.id] : sourceArgsOf(next, history);
     return { ...chosen, gap: { reason: reason.join('; '), before: sourceArgsOf(revision, history), after: later, advice } };
   };
   if (replacement !== undefined) return withGap('the cluster was restored or replaced');
   if (placement === 'gap') return withGap('it lacks the writes');
+  if (placement === 'continued') {
+    const last = lastPossibleRevision(revision, timeMs, history, backupMarks);
+    const search = { timeMs, before: { revision, timeMs: seenMs }, last, isOwnKey: options.recording.isOwnKey };
+    const end = await findAbsence(history.segments, search, options).catch(rethrow);
+    if (end !== undefined) {
+      const cause = `the recorder was away until ${new Date(end.timeMs).toISOString()}, so it lacks the times of the writes`;
+      return withGap(cause, FIND_REVISION, end.revision);
+    }
+  }
   const isUnreached = placement === 'end' || (placement === 'unrecorded' && isRecorded);
   if (isUnreached && known.lacksLogStore) return withGap('the readable stores have no changes');
 
@@ -315,6 +347,13 @@ async function chooseByTime(known: AllGenerations, time: string, options: Choose
   const place = await options.recording.findLaterWrites(chosen.backup.manifest.clusterId, revision);
   if (place !== undefined) return withGap(`it lacks the writes that ${place} has`, WAIT_FOR_UPLOAD);
   return { ...chosen, shortfall, notes: [...chosen.notes, shortfall] };
+}
+
+/** Returns the last revision of the change log after `revision` that may have existed at this time. A later backup had all that did. */
+function lastPossibleRevision(revision: bigint, timeMs: number, { segments }: History, backupMarks: readonly TimeMark[]): bigint {
+  const { last } = coverage(segments).find((range) => range.last > revision)!;
+  const later = backupMarks.filter((mark) => mark.timeMs > timeMs && mark.revision > revision);
+  return later.reduce((lowest, mark) => (mark.revision < lowest ? mark.revision : lowest), last);
 }
 
 function marksOf(backups: readonly Backup[]): TimeMark[] {

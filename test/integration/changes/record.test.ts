@@ -4,7 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, describe, expect, test } from 'vitest';
 import type { Break } from '../../../src/changes/recorder/revision-chain.ts';
 import { record } from '../../../src/changes/recorder/recorder.ts';
-import { coverage, listSegments, type RevisionRange } from '../../../src/changes/segments/segments.ts';
+import { coverage, listSegments, readStoredChanges, type RevisionRange } from '../../../src/changes/segments/segments.ts';
+import { findAbsence } from '../../../src/restore/changes/absence.ts';
 import { hex } from '../../../src/etcd/ids.ts';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
@@ -95,6 +96,25 @@ test('the change log reproduces the data at any revision, across restarts of the
   const from = { store: recording!.store, cluster: cluster.access().name, signal: AbortSignal.timeout(60_000) };
   for (const target of [base.revision + 1n, (base.revision + last) / 2n, last])
     expect(await builtHash(base, target, from)).toBe(await fetchHash(cluster, target));
+});
+
+test('a single write that the recorder catches up on may be older than its mark, and one that it watches may not', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 1 });
+  const start = await fetchRevision(cluster);
+  await cluster.etcdctl(['put', 'unwatched', '1']);
+  const timeMs = Date.now();
+  const recording = await startRecording('absence', cluster, start);
+  await recording.waitForRevision(start + 1n);
+  await cluster.etcdctl(['put', 'watched', '1']);
+  await recording.waitForRevision(start + 2n);
+  await recording.stop();
+
+  const options = { stores: [recording.store], identities: undefined, signal: AbortSignal.timeout(60_000) };
+  const { segments } = await readStoredChanges(options.stores, cluster.access().name, options.signal);
+  const absenceAfter = (revision: bigint) =>
+    findAbsence(segments, { timeMs, before: { revision, timeMs: 0 }, last: start + 2n, isOwnKey: () => false }, options);
+  expect(await absenceAfter(start)).toMatchObject({ revision: start + 1n });
+  expect(await absenceAfter(start + 1n)).toBeUndefined();
 });
 
 describe('one member behind a faulty network', () => {

@@ -69,7 +69,7 @@ test('a revision or a time between two writes is restored to a running etcd with
   await sleep(50);
   await etcdctl('lease', 'revoke', lease);
   await etcdctl('put', 'a', 'two');
-  const two = await recordChanges(access, { from: one.last, lineage });
+  const two = await recordChanges(access, { from: one.last, lineage, isLive: true });
   put(two);
   for (const platform of ['plain', 'kubeadm', 'k3s']) {
     const { stdout } = await warden('restore', '--latest', '--plan', '--platform', platform, '--from', store, '--endpoints', endpoint);
@@ -172,7 +172,7 @@ test('a deleted prefix can be restored with its last values, before and after th
   const before = new Date().toISOString();
   await etcdctl('del', 'orders/', '--prefix');
   await etcdctl('put', 'orders/3', 'later');
-  const recorded = await recordChanges(cluster.access(), { from: changed.last, lineage });
+  const recorded = await recordChanges(cluster.access(), { from: changed.last, lineage, isLive: true });
   put(recorded, 'prefix');
 
   const wanted = recorded.last - 2n;
@@ -256,7 +256,7 @@ test('every command that selects data by a time needs its zone, and a time after
   const first = await backup('first');
   const between = new Date(Date.now() + 8 * 3_600_000).toISOString().slice(0, -1);
   await backup('second');
-  const log = await recordChanges(cluster.access(), { from: BigInt(first.revision), lineage: first.lineage });
+  const log = await recordChanges(cluster.access(), { from: BigInt(first.revision), lineage: first.lineage, isLive: true });
   put(log, 'times');
 
   vi.stubEnv('TZ', 'Asia/Shanghai');

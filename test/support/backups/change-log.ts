@@ -1,13 +1,22 @@
 /** Writes change log segments as the recorder does, but exactly when a test needs them. */
 import { zstdCompressSync } from 'node:zlib';
 import { RevisionChain } from '../../../src/changes/recorder/revision-chain.ts';
-import { encodeHash, encodeHeader, encodeLease, encodeTime, SEGMENT_SCHEMA } from '../../../src/changes/segments/frames.ts';
+import {
+  encodeHash,
+  encodeHeader,
+  encodeLease,
+  encodeTime,
+  PREFIX,
+  revisionLengthAt,
+  SEGMENT_SCHEMA,
+} from '../../../src/changes/segments/frames.ts';
 import { segmentKey } from '../../../src/changes/segments/segments.ts';
 import { SegmentWriter } from '../../../src/changes/segments/signature.ts';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import type { Signer } from '../../../src/format/signatures.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { watchMember } from '../../../src/etcd/client/watch.ts';
+import { mainOf } from '../../../src/mvcc/revision.ts';
 import { seededBytes } from './manifests.ts';
 
 export interface SegmentContent {
@@ -63,10 +72,13 @@ export async function recordChanges(
     from,
     lineage,
     leases = [],
+    isLive = false,
     ...signing
   }: Pick<SegmentContent, 'cluster' | 'signer'> & {
     readonly from: bigint;
     readonly lineage: string;
+    /** Gives the first revision a time mark of its own, as a recorder does that was not away. */
+    readonly isLive?: boolean;
     readonly leases?: readonly (readonly [bigint, bigint])[];
   },
 ): Promise<WrittenSegment & { readonly last: bigint }> {
@@ -89,6 +101,10 @@ export async function recordChanges(
     },
   });
   const { hash } = await withMember(access, endpoint, (client) => client.hashKv(revision, { timeoutMs: 5000 }));
+  if (isLive) {
+    const second = entries.findIndex((entry) => revisionLengthAt(entry, 0) > 0 && mainOf(entry.subarray(PREFIX)) > from + 1n);
+    if (second !== -1) entries.splice(second, 0, encodeTime(Date.now(), from + 1n));
+  }
   entries.push(...leases.map(([id, ttl]) => encodeLease(id, ttl)), encodeTime(Date.now(), revision), encodeHash(revision, -1n, hash));
   return { last: revision, ...writeSegment({ ...signing, lineage, first: from + 1n, last: revision, entries, records }) };
 }
