@@ -1,4 +1,5 @@
 /** Reads the units and the example configuration that came with the running binary. */
+import { hash } from 'node:crypto';
 import { realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isSea } from 'node:sea';
@@ -16,6 +17,16 @@ const OPT_BINARY = '/opt/bin/etcd-warden';
 const START_BY_NAME = /^ExecStart=etcd-warden(?= )/m;
 /** Earlier versions search for the binary while they load a unit, and reject the unit before they read its drop-ins. */
 const FIRST_WITH_LATE_SEARCH = 247;
+
+/** The start of the SHA-256 of each example that the packages of 1.0.0 to 3.0.0 installed as the configuration. */
+const INSTALLED_EXAMPLES = [
+  '2cc2be5b8384ce29',
+  '3c4cc8102c668ae1',
+  '7892b9d4913c6b7d',
+  '380836a431709fa1',
+  '92fab6db368a5d36',
+  '83d54da6c08e8326',
+];
 
 /** The Debian package, the RPM, and the tarball in /usr/local install the units. Other packages only contain them. */
 export async function readMissingUnits(names: readonly string[]): Promise<{ readonly files: NewFile[]; readonly warnings: string[] }> {
@@ -47,7 +58,7 @@ export async function findBinaryWarnings(systemd: number | undefined, newUnits: 
   ];
 }
 
-/** Returns whether a configuration file is an unchanged copy of the example, as the Debian package installs it. */
+/** Returns whether a configuration file is an unchanged copy of this release's example, or of one that a package has installed. */
 export async function isExample(path: string): Promise<boolean> {
   const [text, ...examples] = await Promise.all([
     readText(path),
@@ -56,7 +67,8 @@ export async function isExample(path: string): Promise<boolean> {
     readPackagedFile('share/etcd-warden/config.yaml'),
     readPackagedFile('config/etcd-warden.yaml'),
   ]);
-  return text !== undefined && examples.includes(text);
+  if (text === undefined) return false;
+  return examples.includes(text) || INSTALLED_EXAMPLES.some((digest) => hash('sha256', text).startsWith(digest));
 }
 
 /** @returns undefined also if the sandbox hides the binary, as in a home directory */

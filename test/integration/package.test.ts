@@ -36,6 +36,7 @@ import { startDaemon } from '../support/run-warden.ts';
 import { guardDirectory } from '../support/watchdog.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
+const EXAMPLE = '/usr/share/etcd-warden/config.yaml';
 const CONFIGURATION = '/etc/etcd-warden/config.yaml';
 /** The arm64 packages are built like the others, but cannot run here. */
 const ARCHITECTURES = variants(['x64'], ['arm64']);
@@ -239,10 +240,11 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
     root = debianRoot(join(work, 'debian'), [packages.file('linux-x64')]);
   });
 
-  test('installs the binary and a working configuration, and starts nothing', async () => {
+  test('installs the binary and a valid example, but no configuration, and starts nothing', async () => {
     await root.dpkg('--install', packages.file('amd64.deb'));
     expect(root.systemdCalls()).toEqual(['systemctl --system daemon-reload']);
-    expect(await root.run('/usr/bin/etcd-warden', 'config', 'check')).toContain('/etc/etcd-warden/config.yaml');
+    expect(existsSync(root.path(CONFIGURATION))).toBe(false);
+    expect(await root.run('/usr/bin/etcd-warden', 'config', 'check', '--config', EXAMPLE)).toContain(EXAMPLE);
     expect(readdirSync(root.path('/usr/lib/systemd/system')).toSorted()).toEqual(readdirSync(join(ROOT, 'systemd')).toSorted());
   });
 
@@ -267,9 +269,10 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
     expect(await complete('etcd-warden', 'restore', '--prev')).toBe('--preview\n');
   });
 
-  test('keeps a modified configuration on upgrade, and restarts a running daemon', async () => {
-    const changed = `${readFileSync(root.path(CONFIGURATION), 'utf8')}# ours\n`;
-    writeFileSync(root.path(CONFIGURATION), changed);
+  test('keeps the configuration on upgrade, also an unchanged example, and restarts a running daemon', async () => {
+    const installed = readFileSync(root.path(EXAMPLE), 'utf8');
+    mkdirSync(dirname(root.path(CONFIGURATION)), { recursive: true });
+    writeFileSync(root.path(CONFIGURATION), installed);
     const next = join(work, 'next');
     await run('dpkg-deb', ['--raw-extract', packages.file('amd64.deb'), next]);
     const control = readFileSync(join(next, 'DEBIAN/control'), 'utf8');
@@ -279,7 +282,7 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
     await run('dpkg-deb', ['--build', '-Znone', next, join(work, 'next.deb')]);
     await root.dpkg('--install', join(work, 'next.deb'));
     expect(await root.run('/usr/bin/etcd-warden')).toBe('99\n');
-    expect(readFileSync(root.path(CONFIGURATION), 'utf8')).toBe(changed);
+    expect(readFileSync(root.path(CONFIGURATION), 'utf8')).toBe(installed);
     expect(root.systemdCalls()).toEqual(['systemctl --system daemon-reload', 'deb-systemd-invoke try-restart etcd-warden.service']);
   });
 

@@ -14,6 +14,9 @@ import { removeDirectory, temporaryDirectory } from '../support/watchdog.ts';
 
 const UNIT = 'etcd-warden.service';
 const CONFIG = '/etc/etcd-warden/config.yaml';
+const EXAMPLE = '/usr/share/etcd-warden/config.yaml';
+/** Packages up to 3.0.0 did this. */
+const INSTALL_EXAMPLE = `install -D -m 0644 ${EXAMPLE} ${CONFIG}`;
 const PACKAGE = `${SHARED}/etcd-warden.deb`;
 const RPM_PACKAGE = `${SHARED}/etcd-warden.rpm`;
 const DRILL_SUCCEEDED = `journalctl -u ${UNIT} | grep '"message":"drill succeeded"'`;
@@ -42,10 +45,16 @@ async function untilRestarted(pid: string): Promise<void> {
   await untilReady(host);
 }
 
-test('the package installs without starting the service', async () => {
+test('the package installs no configuration and starts no service, and doctor finds the etcd of the host', async () => {
   await host.sh(['dpkg', '--install', PACKAGE]);
   expect(await host.property(UNIT, 'ActiveState')).toBe('inactive');
-  expect(await host.sh('etcd-warden config check')).toContain('no errors');
+  expect(await host.sh(`test ! -e ${CONFIG}; etcd-warden config check --config ${EXAMPLE}`)).toContain('no errors');
+  await host.sh('etcd-warden doctor');
+});
+
+test('an upgrade keeps the example that an earlier package has installed, and doctor names it', async () => {
+  await host.sh(`${INSTALL_EXAMPLE}; dpkg --install ${PACKAGE}; cmp ${CONFIG} ${EXAMPLE}`);
+  expect((await host.attempt('etcd-warden doctor')).stderr).toContain(`${CONFIG} is the unchanged example`);
 });
 
 test('init changes nothing in a dry run, or without confirmation', async () => {
@@ -60,7 +69,7 @@ test('init changes nothing in a dry run, or without confirmation', async () => {
 test('a failed init leaves the configuration as it was, and the next run keeps its key', async () => {
   await host.sh('mkdir -p /var/lib/etcd-warden/backups && touch /var/lib/etcd-warden/backups/main');
   expect((await host.attempt('etcd-warden init --encrypt --yes')).stderr).toContain('no store accepted the backup');
-  await host.sh(`rm /var/lib/etcd-warden/backups/main; cmp ${CONFIG} /usr/share/etcd-warden/config.yaml`);
+  await host.sh(`rm /var/lib/etcd-warden/backups/main; cmp ${CONFIG} ${EXAMPLE}`);
   const key = await host.read('/etc/credstore/etcd-warden.age-identity');
   const { keep } = await initAndStart(host, ['--encrypt']);
   expect(await host.read('/etc/credstore/etcd-warden.age-identity')).toBe(key);
@@ -71,7 +80,7 @@ test('the service runs as a dynamic user, which can read the client key only as 
   expect(await host.sh(`ps -o user:20= -p ${await mainPid()}; grep -c etcd-warden /etc/passwd || true`)).toBe('etcd-warden\n0\n');
   expect(await host.succeeds(`setpriv --reuid=etcd-warden --regid=etcd-warden --clear-groups cat ${ETCD_PKI}/member.key`)).toBe(false);
   expect(await host.sh('stat -c %a /etc/credstore /etc/credstore/etcd-warden.age-identity')).toBe('700\n600\n');
-  await host.sh(`cmp ${CONFIG}.example /usr/share/etcd-warden/config.yaml`);
+  await host.sh(`cmp ${CONFIG}.example ${EXAMPLE}`);
 });
 
 test('init can run again, and refuses to change what it wrote', async () => {
@@ -169,9 +178,10 @@ test('the example configuration runs drills on a host with one disk', async () =
   const other = await site.addHost('two');
   await host.powerOff();
   await startEtcd([other]);
-  await other.sh(`dpkg --install ${PACKAGE}; etcd-warden backup; systemctl start ${UNIT}`);
+  await other.sh(`dpkg --install ${PACKAGE}; ${INSTALL_EXAMPLE}; etcd-warden backup; systemctl start ${UNIT}`);
   expect(JSON.parse(await other.sh('etcd-warden drill --json'))).toMatchObject({ results: [{ outcome: 'ok', level: 'started' }] });
   await untilReady(other);
+  expect((await other.attempt('etcd-warden doctor')).stderr).not.toContain('unchanged example');
 });
 
 test('the RPM installs a working service, restarts it when it is replaced, and keeps the backups when it is removed', async () => {
@@ -180,7 +190,7 @@ test('the RPM installs a working service, restarts it when it is replaced, and k
   await site.network.copyIn(join(program('rpm'), '../..'), `${SHARED}/rpm`);
   // The libraries of a Debian host are not in the database of rpm.
   const rpm = `${SHARED}/rpm/bin/rpm --nodeps`;
-  await host.sh(`${rpm} --install ${RPM_PACKAGE}; ${rpm} --verify etcd-warden; cmp ${CONFIG} /usr/share/etcd-warden/config.yaml`);
+  await host.sh(`${rpm} --install ${RPM_PACKAGE}; ${rpm} --verify etcd-warden; test ! -e ${CONFIG}; test -f ${EXAMPLE}`);
   expect(await host.property(UNIT, 'ActiveState')).toBe('inactive');
 
   await initAndStart(host, []);

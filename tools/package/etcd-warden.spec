@@ -42,15 +42,8 @@ cp -al "%{warden_files}" "%{buildroot}/usr"
 
 %pre -f %{warden_preinst}
 
-%post
-# In each script, $1 is the number of versions that are installed afterwards.
-# Installing does not start the service: the administrator must first configure which etcd to back up.
-# Copy the example only on first install. After that, the file belongs to the administrator, who may have removed it.
-if [ "$1" = 1 ] && [ ! -e /etc/etcd-warden/config.yaml ]; then
-  install -D -m 0644 /usr/share/etcd-warden/config.yaml /etc/etcd-warden/config.yaml
-fi
-
 %preun
+# In each script, $1 is the number of versions that are installed afterwards.
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
   # `etcd-warden init` writes the path unit, and an upgrade may have kept the backup timer.
   for unit in /etc/systemd/system/etcd-warden-certificates.path /etc/systemd/system/etcd-warden-backup.* /usr/local/lib/systemd/system/etcd-warden-backup.* \
@@ -63,6 +56,7 @@ fi
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then systemctl daemon-reload || true; fi
 
 %posttrans
+# Installing does not start the service: the administrator must first configure which etcd to back up.
 # A running daemon is restarted with the new binary.
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true

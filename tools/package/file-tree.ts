@@ -29,7 +29,7 @@ export async function writeFileTree(prefix: string, { executable, licences }: Co
   const commands = await describeCommands(COMMANDS);
   copy(executable, BINARY);
   copy(join(ROOT, 'systemd'), 'lib/systemd/system');
-  // `postinst` copies the example to /etc. As a dpkg conffile, a changed example would block a non-interactive upgrade.
+  // In /etc, the example would keep every command from finding this host's etcd.
   copy(join(ROOT, 'config/etcd-warden.yaml'), 'share/etcd-warden/config.yaml');
   // These are not in share/doc, which minimal systems leave out.
   copy(join(ROOT, 'deploy/prometheus'), 'share/etcd-warden/prometheus');

@@ -72,8 +72,11 @@ async function followService(loaded: LoadedConfig, { definition, env }: CommandR
   if (!['status', 'doctor', 'config'].includes(definition.name)) return loaded;
   const { findStaleInputs } = await import('../../installed/stale-inputs.ts');
   // The command handles no signals yet, so they end the process.
-  const stale = await findStaleInputs(file, new AbortController().signal);
-  return { ...loaded, warnings: [...loaded.warnings, ...stale.map(({ message }) => message)] };
+  const { signal } = new AbortController();
+  const stale = await findStaleInputs(file, signal);
+  const checksExample = definition.name === 'doctor' && file === loaded.config.file;
+  const unused = checksExample ? await (await import('../../installed/unused-example.ts')).findUnusedExampleWarnings(file, signal) : [];
+  return { ...loaded, warnings: [...loaded.warnings, ...unused, ...stale.map(({ message }) => message)] };
 }
 
 export function loadInputOf({ definition, args, options, env, isDaemon, skipsConfig }: CommandRequest): LoadInput {
