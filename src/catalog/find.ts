@@ -11,7 +11,7 @@ import { backupsFor, countsFor, excludingMarkOf, MARKS, newestFor } from './choi
 import { requireLatestWithData } from './generations/emptied.ts';
 import { acceptedAlternativeTo, requireSignedMarks, unacceptedError } from './latest-checks.ts';
 import type { Backup, Catalog } from './types.ts';
-import { unsignedBackups } from './unsigned.ts';
+import { allRejectedText, unsignedBackups } from './unsigned.ts';
 
 /** The maximum number of candidates listed in an error. */
 const MAX_LISTED_CANDIDATES = 5;
@@ -129,7 +129,7 @@ function requireFound(found: Backup | undefined, catalog: Catalog, period: strin
 export function nothingFound(catalog: Catalog, message: string, hint?: string): WardenError {
   const isComplete = catalog.unreachable.length === 0;
   const note = unsignedBackups(catalog).length > 0 ? hostFileNoteOf(catalog.trust) : '';
-  return new WardenError('nothing-found', absenceText(catalog, message), {
+  return new WardenError('nothing-found', absenceText(catalog, allRejectedText(catalog) ?? message), {
     hint: ((isComplete ? hint : undefined) ?? notFoundHint(catalog)) + note,
   });
 }
@@ -145,6 +145,7 @@ function notFoundHint(catalog: Catalog): string {
   const unsigned = unsignedBackups(catalog).length;
   const missing = unreachable.map(({ store, error }) => `${store} (${error.message})`).join(', ');
   if (missing !== '') return `these stores cannot be read: ${missing}`;
+  if (unsigned > 0 && catalog.backups.length === 0) return '`etcd-warden list` shows the backups without a trusted signature';
   if (unsigned === 1) return '1 other backup is not signed by a key in signing.trusted: `etcd-warden list` shows it';
   if (unsigned > 1) return `${unsigned} other backups are not signed by a key in signing.trusted: \`etcd-warden list\` shows them`;
   return '`etcd-warden list` shows all backups';

@@ -99,7 +99,9 @@ export async function withCatalog(
     if (notesUnreachable) for (const each of catalog.unreachable) printNote(invocation.output, unlistedText(each));
     await noteInheritedTrust(invocation, catalog);
     if (catalog.backups.length === 0) await (await import('./hidden-backups.ts')).noteForeignSnapshots(invocation, stores);
-    return work({ ...backupSource, catalog });
+    const manifests = catalog.backups.map(({ manifest }) => manifest);
+    const settings = (await invocation.loaded.settingsForBackups?.(cluster, manifests, invocation.context.signal)) ?? backupSource.settings;
+    return work({ ...backupSource, settings, catalog });
   }
   return withBackups(invocation, loadAndWork, { reusesListing });
 }

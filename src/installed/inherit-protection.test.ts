@@ -15,7 +15,7 @@ import type { ClusterConfig } from '../config/types.ts';
 import { suggestionsOf } from '../suggest/current-flags.ts';
 import { HOUR_MS } from '../util/units.ts';
 import { camelCase } from '../util/words.ts';
-import { loadProtectedConfig } from './inherit-protection.ts';
+import { type Identifier, loadProtectedConfig } from './inherit-protection.ts';
 
 const [IDENTITY, OTHER_IDENTITY] = [await generateIdentity(), await generateIdentity()];
 const [RECIPIENT, OTHER_RECIPIENT] = [await identityToRecipient(IDENTITY), await identityToRecipient(OTHER_IDENTITY)];
@@ -51,15 +51,18 @@ interface Host {
   readonly denied?: readonly string[];
   /** The name of the cluster in the store. */
   readonly stored?: string;
+  /** The client URLs of the members of the call's etcd. */
+  readonly advertised?: readonly string[];
 }
 const PROD: Host = { file: FILE.replace('main:', 'prod:') };
 const TWO_CLUSTERS: Host = { file: `${FILE}  events: {endpoints: ['127.0.0.1:12379']}` };
 const beside = (other: string): Host => ({ file: FILE.replace('clusters:', `clusters:\n  ${other}`) });
 const STAGING = beside("staging: {endpoints: ['127.0.0.1:12379'], backup: {stores: [offsite]}, maintenance: {keep: 2h}}");
+const SAME_ETCD: Host = { advertised: ['http://192.0.2.9:2379', 'http://127.0.0.1:2379'] };
 const NOT_ROOT: Host = { denied: Object.keys(SECRETS) };
 const edited = (from: string | RegExp, to: string): Host => ({ file: FILE.replace(from, to) });
 
-function load(line: string, { file = FILE, env = {}, denied = [] }: Host = {}): Promise<LoadedConfig> {
+function load(line: string, { file = FILE, env = {}, denied = [], advertised = [] }: Host = {}): Promise<LoadedConfig> {
   const [name = '', ...given] = line.split(' --');
   if (!isCommandName(name)) throw new Error(`${name} is no command`);
   const pairs = given.map((flag) => /^(\S+) ?(.*)$/.exec(flag)!.slice(1) as [string, string]);
@@ -74,7 +77,12 @@ function load(line: string, { file = FILE, env = {}, denied = [] }: Host = {}): 
   };
   const call = { name, args: [], flags: new Set(pairs.map(([flag]) => `--${flag}`)) };
   const uses = requirementsOf(name) ?? ['etcd', 'stores', 'daemon'];
-  return loadProtectedConfig(call, { flags, env, files, uses, cwd: '/cwd', copy: name === 'copy', endpointsFlag: name === 'backup' });
+  const input = { flags, env, files, uses, cwd: '/cwd', copy: name === 'copy', endpointsFlag: name === 'backup' };
+  const identifier: Identifier = {
+    fetchAdvertisedUrls: async () => [...advertised],
+    isSourceOfBackups: async (cluster, _, backups) => backups.some(({ clusterId }) => clusterId === `ID of ${cluster.name}`),
+  };
+  return loadProtectedConfig(call, input, undefined, identifier);
 }
 
 async function settingsFor(line: string, host: Host = {}): Promise<ClusterConfig> {
@@ -122,7 +130,12 @@ test.each<[string, string, Host, readonly string[]]>([
   ['a load balancer and an uncommon name', `backup ${BALANCER} --to /mnt/usb --cluster prod`, PROD, ALL],
   ['a load balancer and the name of one of two clusters', `backup ${BALANCER} --to /srv/backups --cluster main`, TWO_CLUSTERS, ALL],
   ['a load balancer and a store of clusters that differ', `backup ${BALANCER} --to /srv/backups`, TWO_CLUSTERS, []],
+  ['another member', `backup ${BALANCER} --to /mnt/usb`, SAME_ETCD, ALL],
+  ['another member beside a second cluster', `run ${BALANCER} --to /srv/backups`, { ...TWO_CLUSTERS, ...SAME_ETCD }, ALL],
+  ['maintenance through another member', `maintain ${BALANCER}`, SAME_ETCD, TO_READ],
+  ['a recovery through another member', `recover ${BALANCER} --from /mnt/usb`, SAME_ETCD, ALL],
 
+  ['a second etcd with other members', `run ${BALANCER} --to /mnt/usb`, { advertised: ['http://192.0.2.8:2379'] }, []],
   ['a second etcd', `run ${SECOND_ETCD} --to /mnt/usb`, {}, []],
   ['a second etcd that is called main', `backup ${SECOND_ETCD} --to /mnt/usb --cluster main`, {}, []],
   ['a second etcd with its own name in the same store', `backup ${SECOND_ETCD} --to /srv/backups --cluster events`, {}, []],
@@ -142,7 +155,15 @@ test.each<[string, string, Host, readonly string[]]>([
   ['a mirror and a name', 'export --from /mirror --cluster main', TWO_CLUSTERS, TO_READ],
   ['a mirror, with --to', 'get --to /mirror', { ...TWO_CLUSTERS, stored: 'main' }, TO_READ],
   ['the backups of a cron line', 'restore --from /mnt/usb', { ...PROD, stored: 'default' }, TO_READ],
-  ['unnamed backups beside two clusters', 'restore --from /mnt/usb', TWO_CLUSTERS, ONLY_IDENTITY],
+  ['unnamed backups beside two clusters', 'restore --from /mnt/usb', TWO_CLUSTERS, [...ONLY_IDENTITY, 'signing.trusted']],
+  [
+    'the backups of another name, for the etcd of the file',
+    'get --put --endpoints 127.0.0.1:2379 --from /b --cluster b',
+    {},
+    without('recipients', 'trusted'),
+  ],
+  ['a recovery from another name', 'recover --endpoints 127.0.0.1:2379 --from /b --cluster b', {}, without('trusted')],
+  ['the recovery of an unsigned etcd of the file', `recover ${SECOND_ETCD} --from /mnt/usb`, TWO_CLUSTERS, ONLY_IDENTITY],
   ['unnamed backups in their store', 'restore --from /srv/backups', TWO_CLUSTERS, [...ONLY_IDENTITY, 'signing.trusted']],
   ['a name that someone has put into the store', 'restore --from /srv/backups', { stored: 'forged' }, TO_READ],
   ['a restore into another etcd of the file', `restore ${SECOND_ETCD} --from /mirror --cluster main`, STAGING, TO_READ],
@@ -230,6 +251,8 @@ test.each<[string, Host, string]>([
   ['backup --to /srv/backups', NOT_ROOT, 'inherited'],
   ['prune --from /mirror --cluster prod', PROD, 'inherited'],
   ['restore --from /mnt/usb', NOT_ROOT, 'inherited'],
+  ['export --from /mnt/usb', TWO_CLUSTERS, 'inherited'],
+  ['restore --from /mnt/usb', beside("default: {endpoints: ['127.0.0.1:12379']}"), 'if-signed'],
   ['recover --from /mnt/usb', {}, 'inherited'],
 ])('trusted keys always apply to restores, and to the stores and names of the file: `%s`', async (line, host, origin) => {
   expect((await settingsFor(line, host)).signing.hostFile).toBe(origin);
@@ -242,6 +265,38 @@ test.each<[string, boolean]>([
   [`restore --from /mnt/usb --signing-trusted ${TRUSTED}`, false],
 ])('only inherited keys know that a store is not of the file: `%s`', async (line, expected) => {
   expect((await settingsFor(line)).signing.isForOtherStores).toBe(expected);
+});
+
+test('a reader of unnamed backups trusts the keys of all clusters', async () => {
+  const host = beside(`events: {endpoints: ['127.0.0.1:12379'], signing: {keyFile: /key, trusted: ['${OTHER_TRUSTED}']}}`);
+  expect((await settingsFor('recover --from /mnt/usb', host)).signing.trusted).toEqual([OTHER_TRUSTED, TRUSTED]);
+});
+
+test.each<[string, Host, string, string]>([
+  ['restore --from /mnt/usb', {}, 'main', 'off'],
+  ['restore --from /mnt/usb', {}, 'another etcd', 'auto'],
+  ['restore --from /srv/backups --cluster default', {}, 'another etcd', 'auto'],
+  ['recover --from /mnt/usb', {}, 'another etcd', 'auto'],
+  ['restore --from /mnt/usb', TWO_CLUSTERS, 'main', 'off'],
+  ['restore --from /mnt/usb', TWO_CLUSTERS, 'events', 'auto'],
+])('unnamed backups get the limits of compaction by their cluster ID: `%s` (%#)', async (line, host, owner, compaction) => {
+  const { settingsForBackups } = await load(line, host);
+  const settings = await settingsForBackups!('default', [{ clusterId: `ID of ${owner}` }], new AbortController().signal);
+  expect(settings).toMatchObject({ maintenance: { compaction }, signing: { trusted: [TRUSTED] } });
+});
+
+test.each<[string, string | undefined]>([
+  ['', undefined],
+  ["    # encryption: {recipients: [age1…]} is what you'd add", undefined],
+  ['    user: "root" # no encryption yet', undefined],
+  ['clusterDefault: {retention: {keepLast: 1}}', undefined],
+  ['    encrpytion:', 'unread'],
+  [`    user: 'a #b', keys: [${RECIPIENT}]`, 'unread'],
+  ['\0', 'unread'],
+])('a broken file may hide a key only if its text has a sign of one: %j', async (line, hostFile) => {
+  const start = line.startsWith('cluster') ? '' : 'stores: [\n';
+  const file = `${start}clusters:\n  main:\n    endpoints: ['127.0.0.1:2379']\n${line}\n`;
+  expect((await settingsFor('backup --to /mnt/usb', { file })).encryption.hostFile).toBe(hostFile);
 });
 
 test('a reader tries the identities of all clusters', async () => {
@@ -271,7 +326,8 @@ test.each<[string, Host, string[]]>([
   ['list --from /mnt/usb', NOT_ROOT, []],
   ['backup --to offsite', { denied: [DEFAULT_FILE] }, ['no permission to read']],
   ['backup --to d', edited('stores:', 'stores: ['), ['has a mistake that may hide protection']],
-  ['backup --to backup', { file: '{ backup: ' }, ['has a mistake that may hide protection']],
+  ['backup --to backup', { file: '{ backup: ' }, []],
+  ['backup --to offsite --quiet', { denied: [DEFAULT_FILE] }, []],
 ])('`%s` warns only of what it cannot use', async (line, host, warnings) => {
   expect((await load(line, host)).warnings).toEqual(warnings.map((text) => expect.stringContaining(text)));
 });

@@ -2,7 +2,7 @@
  * Loads the configuration of a call by one rule: either the file or the flags say where, and protection follows the data.
  * Passwords and store keys are never inherited, because flags can name any address.
  */
-import { type Call, type CommandName, leadsToBackup, traitsOf, usesEtcd } from '../config/command-traits.ts';
+import { type Call, type CommandName, hasTask, leadsToBackup, traitsOf, usesEtcd } from '../config/command-traits.ts';
 import { isDefaultFilePutAside } from '../config/load/choose-file.ts';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { realFiles, rereadable } from '../config/load/file-access.ts';
@@ -16,8 +16,9 @@ import { UNNAMED_CLUSTER } from '../config/options/cluster.ts';
 import { storeAddressOf } from '../config/store-locations.ts';
 import type { ClusterConfig, Secret } from '../config/types.ts';
 import { usageError } from '../errors.ts';
-import { orUndefined } from '../util/values.ts';
+import { maximum, orUndefined } from '../util/values.ts';
 import { closest } from '../util/suggestions.ts';
+import type * as Identify from './identify-etcd.ts';
 
 export interface CommandCall extends Call {
   readonly name: CommandName;
@@ -38,9 +39,18 @@ interface Situation {
   readonly use: DataUse;
   readonly own: ClusterConfig;
   readonly host: HostFile;
+  /** The clusters of the file that are the call's etcd. */
   readonly atEndpoints: readonly HostCluster[];
   readonly atStores: readonly HostCluster[];
 }
+
+/** The questions that addresses do not answer. They query etcd, this host and the stores. */
+export type Identifier = Pick<typeof Identify, 'fetchAdvertisedUrls' | 'isSourceOfBackups'>;
+
+const IDENTIFIER: Identifier = {
+  fetchAdvertisedUrls: async (...args) => (await import('./identify-etcd.ts')).fetchAdvertisedUrls(...args),
+  isSourceOfBackups: async (...args) => (await import('./identify-etcd.ts')).isSourceOfBackups(...args),
+};
 
 /** A second etcd on this host often has one of these names too: without --cluster, and from `init` or the examples. */
 const COMMON_NAMES: ReadonlySet<string> = new Set([UNNAMED_CLUSTER, 'main']);
@@ -59,11 +69,12 @@ export async function loadProtectedConfig(
   call: CommandCall,
   given: LoadInput,
   findLocal?: (loaded: LoadedConfig) => Promise<LoadInput['local']>,
+  identifier = IDENTIFIER,
 ): Promise<LoadedConfig> {
   const { flags = {}, env = process.env } = given;
   const input = { ...given, files: rereadable(given.files ?? realFiles) };
   const warnings: string[] = [];
-  const host = isDefaultFilePutAside(flags, env) ? readHostFile(input.files, env, warnings) : undefined;
+  const host = isDefaultFilePutAside(flags, env) ? readHostFile(input.files, env, flags, warnings) : undefined;
   const storeName = host && findStoreName(host, input, warnings);
   if (storeName !== undefined) return loadNamedStore(storeName, call, input);
 
@@ -71,7 +82,7 @@ export async function loadProtectedConfig(
   const configured = loadConfig(draft);
   const local = (await findLocal?.(configured)) ?? input.local;
   const connected = local === input.local ? configured : loadConfig({ ...draft, local });
-  const loaded = host === undefined ? connected : await inherit(call, host, connected, { ...input, local });
+  const loaded = host === undefined ? connected : await inherit(call, host, connected, { ...input, local }, identifier);
   return { ...loaded, warnings: [...warnings, ...loaded.warnings] };
 }
 
@@ -113,18 +124,22 @@ async function sharesEndpoint(first: readonly string[], second: readonly string[
   return haveSharedEndpoint(first, second);
 }
 
-async function inherit(call: CommandCall, host: HostFile, { config, selected }: LoadedConfig, input: LoadInput): Promise<LoadedConfig> {
+async function inherit(
+  call: CommandCall,
+  host: HostFile,
+  { config, selected }: LoadedConfig,
+  input: LoadInput,
+  identifier: Identifier,
+): Promise<LoadedConfig> {
   const own = Object.values(config.clusters)[0]!;
   const addresses = Object.values(config.stores).map(storeAddressOf);
   const use = dataUseOf(call, own, addresses.length > 0);
-  // A cluster whose endpoints cannot be read may be any etcd.
-  const isAtEndpoints = async ({ settings: { endpoints } }: HostCluster): Promise<boolean> =>
-    use.talksToEtcd && (endpoints.length === 0 || sharesEndpoint(endpoints, own.endpoints));
-  const shared = await Promise.all(host.clusters.map(isAtEndpoints));
-  const atEndpoints = host.clusters.filter((_, index) => shared[index]);
+  // The endpoints of a mere reader decide little, so its etcd is not queried.
+  const isMereReader = use.readsStore && !leadsToBackup(call.name, call);
+  const atEndpoints = use.talksToEtcd ? await findAtEndpoints(own, host.clusters, isMereReader ? undefined : identifier) : [];
   const atStores = host.clusters.filter(({ storeAddresses }) => storeAddresses.some((address) => addresses.includes(address)));
   const situation = { call, use, own, host, atEndpoints, atStores };
-  const loaded = loadInheriting(situation, own.name, input);
+  const loaded = { ...loadInheriting(situation, own.name, input), ...limitsByClusterId(situation, input, identifier) };
   if (!use.readsStore || selected.cluster !== undefined) return loaded;
 
   // Only the store shows whose backups the command reads.
@@ -134,6 +149,47 @@ async function inherit(call: CommandCall, host: HostFile, { config, selected }: 
     return byName.get(name)!;
   };
   return { ...loaded, config: { ...loaded.config, settingsFor } };
+}
+
+async function findAtEndpoints(
+  own: ClusterConfig,
+  clusters: readonly HostCluster[],
+  identifier: Identifier | undefined,
+): Promise<HostCluster[]> {
+  // A cluster whose endpoints cannot be read may be any etcd.
+  const findSharing = (urls: readonly string[]): Promise<HostCluster[]> =>
+    filterAsync(clusters, async ({ settings: { endpoints } }) => endpoints.length === 0 || sharesEndpoint(endpoints, urls));
+  const direct = await findSharing(own.endpoints);
+  const strength = maximum([0, ...direct.map(strengthOf)]);
+  const stronger = clusters.filter((cluster) => strengthOf(cluster) > strength).flatMap(({ settings }) => settings.endpoints);
+  if (identifier === undefined || stronger.length === 0) return direct;
+  // The command handles no signals yet, so they end the process.
+  const advertised = await identifier.fetchAdvertisedUrls(own, stronger, new AbortController().signal);
+  return findSharing([...own.endpoints, ...advertised]);
+}
+
+async function filterAsync<T>(items: readonly T[], matches: (item: T) => Promise<boolean>): Promise<T[]> {
+  const matched = await Promise.all(items.map(matches));
+  return items.filter((_, index) => matched[index]);
+}
+
+/** Any etcd's backups may be called `default`. Of the limits of compaction, a restore acts only on `off`. */
+function limitsByClusterId(situation: Situation, input: LoadInput, identifier: Identifier): Pick<LoadedConfig, 'settingsForBackups'> {
+  const { call, use, own, host, atEndpoints } = situation;
+  const { config } = host;
+  const limiting = host.clusters.filter(
+    ({ settings, unread }) => settings.maintenance.compaction === 'off' || unread.includes('maintenance'),
+  );
+  const restores = use.readsStore && hasTask(traitsOf(call.name), 'restore') && call.name !== 'export';
+  const recoversEtcdOfFile = call.name === 'recover' && atEndpoints.length > 0;
+  if (!restores || recoversEtcdOfFile || config === undefined || limiting.length === 0) return {};
+  return {
+    async settingsForBackups(name, backups, signal) {
+      if (name !== UNNAMED_CLUSTER || backups.length === 0) return undefined;
+      const owners = await filterAsync(limiting, ({ settings }) => identifier.isSourceOfBackups(settings, config, backups, signal));
+      return loadInheriting(situation, name, input, owners.slice(0, 1)).config.clusters[own.name];
+    },
+  };
 }
 
 function dataUseOf(call: CommandCall, own: ClusterConfig, hasStores: boolean): DataUse {
@@ -154,23 +210,55 @@ function dataUseOf(call: CommandCall, own: ClusterConfig, hasStores: boolean): D
  * @param name of the cluster in the stores
  * @returns several clusters if only a store that they share matches
  */
-function findMatches({ call, use, own, host, atEndpoints, atStores }: Situation, name: string): readonly HostCluster[] {
-  const named = host.clusters.filter(({ settings }) => settings.name === name);
-  // A name that the file lacks, and that the operator has not given, may come from anyone who can write to the store.
-  const isOtherName = name !== UNNAMED_CLUSTER && (named.length > 0 || own.name === name);
-  const byStore = isOtherName ? atStores.filter((cluster) => named.includes(cluster)) : atStores;
+function findMatches(situation: Situation, name: string): readonly HostCluster[] {
+  const { use, host, atEndpoints } = situation;
+  const { named, byStore, owners } = findOwners(situation, name);
   // The endpoints of a reader say where the data goes, not whose it is.
-  const owners = named.length > 0 ? named : byStore;
   if (use.readsStore && !use.storesData && owners.length > 0) return owners;
 
   const byName = use.readsStore || !COMMON_NAMES.has(name) ? named : [];
-  const worksOnEtcd = use.talksToEtcd && leadsToBackup(call.name, call) && call.name !== 'restore';
-  const isUnnamed = use.readsStore && !worksOnEtcd && name === UNNAMED_CLUSTER;
+  const isUnnamed = use.readsStore && !readsBackupsOfEtcd(situation) && name === UNNAMED_CLUSTER;
   // A recovery stores a backup, which must not be plain only because the file has several clusters.
   const byHost = isUnnamed && (host.clusters.length === 1 || (use.storesData && byStore.length === 0)) ? host.clusters : [];
   const candidates = [...atEndpoints, ...byName, ...(byStore.length === 1 ? byStore : []), ...byHost];
   if (candidates.length === 0) return byStore;
   return candidates.toSorted((a, b) => strengthOf(b) - strengthOf(a)).slice(0, 1);
+}
+
+/** Finds the clusters of the file that store backups of this name, or use the call's stores. */
+function findOwners({ own, host, atStores }: Situation, name: string): Record<'named' | 'byStore' | 'owners', readonly HostCluster[]> {
+  const named = host.clusters.filter(({ settings }) => settings.name === name);
+  // A name that the file lacks, and that the operator has not given, may come from anyone who can write to the store.
+  const isOtherName = name !== UNNAMED_CLUSTER && (named.length > 0 || own.name === name);
+  const byStore = isOtherName ? atStores.filter((cluster) => named.includes(cluster)) : atStores;
+  return { named, byStore, owners: named.length > 0 ? named : byStore };
+}
+
+/** Whether the command takes the backups that it reads for those of the etcd that it names. */
+function readsBackupsOfEtcd({ call, use }: Situation): boolean {
+  return use.talksToEtcd && leadsToBackup(call.name, call) && call.name !== 'restore';
+}
+
+interface ReaderTrust {
+  readonly trusted: GivenValue | undefined;
+  /** The keys apply only if one of them has signed a backup in these stores. */
+  readonly isIfSigned: boolean;
+  /** The clusters whose keys count. */
+  readonly lenders: readonly HostCluster[];
+}
+
+/** A reader's keys follow the backups, not its endpoints. Any cluster of the file may have written backups called `default`. */
+function readerTrustOf(situation: Situation, name: string): ReaderTrust {
+  const { host, atEndpoints } = situation;
+  const checksSignatures = ({ protection, unread }: HostCluster): boolean =>
+    protection.has('signing.trusted') || unread.includes('signing');
+  const { owners } = findOwners(situation, name);
+  const isOfOtherEtcd = readsBackupsOfEtcd(situation) && !atEndpoints.some(checksSignatures);
+  const mayBeOfAnyCluster = name === UNNAMED_CLUSTER && !isOfOtherEtcd && !owners.some(checksSignatures);
+  const lenders = mayBeOfAnyCluster ? host.clusters : owners;
+  const lists = lenders.flatMap(({ protection }) => protection.get('signing.trusted') ?? []);
+  const trusted = lists[0] && { ...lists[0], value: [...new Set(lists.flatMap(({ value }) => value as readonly string[]))] };
+  return { trusted, lenders, isIfSigned: mayBeOfAnyCluster && owners.length > 0 };
 }
 
 /** A file may have one etcd twice, for example with two schedules. Its most protected entry counts. */
@@ -182,13 +270,24 @@ function strengthOf({ settings, protection, unread }: HostCluster): number {
   return paths.length > 0 ? 1 : 0;
 }
 
-/** Loads the call again, with the protection that the file gives the backups of this name. */
-function loadInheriting(situation: Situation, name: string, input: LoadInput): LoadedConfig {
+/**
+ * Loads the call again, with the protection that the file gives the backups of this name.
+ * @param limiting the clusters whose limits of compaction apply. Default: the matching ones
+ */
+function loadInheriting(situation: Situation, name: string, input: LoadInput, limiting?: readonly HostCluster[]): LoadedConfig {
   const { call, use, own, host, atStores } = situation;
   const matches = findMatches(situation, name);
-  const unread = new Set([...host.unread, ...matches.flatMap((match) => match.unread)]);
+  const reader = use.readsStore ? readerTrustOf(situation, name) : undefined;
+  const lenders = { encryption: matches, signing: reader?.lenders ?? matches, maintenance: limiting ?? matches };
+  const isUnread = (section: keyof typeof lenders): boolean => [host, ...lenders[section]].some(({ unread }) => unread.includes(section));
+  const unread = new Set((['encryption', 'signing', 'maintenance'] as const).filter(isUnread));
   const hasHostStore = matches.some((match) => atStores.includes(match));
-  const common = commonProtectionOf(matches, use);
+  const common = new Map([
+    ...commonProtectionOf(matches).filter(([path]) => !isLimit(path)),
+    ...commonProtectionOf(lenders.maintenance).filter(([path]) => isLimit(path)),
+  ]);
+  if (reader !== undefined) common.delete('signing.trusted');
+  if (reader?.trusted !== undefined) common.set('signing.trusted', reader.trusted);
   const inherited = new Map([...common].filter(([path, { secret }]) => wantsOption(situation, path) && isReadable(secret)));
   const keepsHistory = unread.has('maintenance') || leavesOutMaintenance(call, matches);
   if (keepsHistory) inherited.set('maintenance.compaction', { value: 'off', origin: WHOLE_FILE });
@@ -205,7 +304,7 @@ function loadInheriting(situation: Situation, name: string, input: LoadInput): L
     encryption: { ...encryption, hostFile: inheritsKey ? 'inherited' : unread.has('encryption') ? 'unread' : otherwise },
     signing: {
       ...cluster.signing,
-      hostFile: trustOriginOf(situation, cluster, name, unread.has('signing')),
+      hostFile: reader?.isIfSigned === true && inheritsTrust ? 'if-signed' : trustOriginOf(situation, cluster, name, unread.has('signing')),
       isForOtherStores: inheritsTrust && atStores.length === 0,
     },
   };
@@ -239,16 +338,16 @@ function trustOriginOf(
   return mayBeOwnSeries && KEEP_SERIES.has(call.name) ? 'if-signed' : 'inherited';
 }
 
-/** Returns what all these clusters agree on. A reader trusts the keys of each, because the backups may be of any. */
-function commonProtectionOf(matches: readonly HostCluster[], { readsStore }: DataUse): Given {
+function isLimit(path: string): boolean {
+  return path.startsWith('maintenance.');
+}
+
+/** Returns what all these clusters agree on. */
+function commonProtectionOf(matches: readonly HostCluster[]): [string, GivenValue][] {
   const textOf = (given: GivenValue | undefined): string => String(given?.value);
   const isCommon = ([path, given]: [string, GivenValue]): boolean =>
     matches.every(({ protection }) => textOf(protection.get(path)) === textOf(given));
-  const common = new Map([...(matches[0]?.protection ?? [])].filter(isCommon));
-  const trusted = matches.flatMap(({ protection }) => protection.get('signing.trusted') ?? []);
-  if (readsStore && trusted[0] !== undefined)
-    common.set('signing.trusted', { ...trusted[0], value: trusted.flatMap(({ value }) => value as readonly string[]) });
-  return common;
+  return [...(matches[0]?.protection ?? [])].filter(isCommon);
 }
 
 function wantsOption(situation: Situation, path: string): boolean {

@@ -1,5 +1,6 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
 import { backupsFor, newestFor } from '../../catalog/choice.ts';
+import { allRejectedText } from '../../catalog/unsigned.ts';
 import { absenceText } from '../../catalog/find.ts';
 import type { Mismatch } from '../../catalog/generations/mismatch.ts';
 import { backupsOfCluster, generationFor } from '../../catalog/generations/owner.ts';
@@ -121,7 +122,7 @@ export function protectionText(
 
 function unprotectedText(catalog: Catalog): string {
   const verdict = catalog.unreachable.length === 0 ? 'NOT PROTECTED' : 'BACKUPS UNKNOWN';
-  return `${verdict}: ${absenceText(catalog, whyUnprotected(catalog))}`;
+  return `${verdict}: ${absenceText(catalog, allRejectedText(catalog) ?? whyUnprotected(catalog))}`;
 }
 
 function whyUnprotected({ backups }: Catalog): string {

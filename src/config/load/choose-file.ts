@@ -32,7 +32,8 @@ export function chooseFile({ flags, env, cwd, files, problems, warnings }: LoadC
     if (found.kind === 'unknown') {
       const remedy = isStandaloneContainer(env) ? permissionHint(env) : `to use it, ${SUDO_HINT}`;
       const advice = isDenied(found.error) && remedy !== undefined ? `; ${remedy}` : '';
-      warnings.push(`${DEFAULT_FILE} is not used: ${readFailure(found.error)}${advice}`);
+      const isSilenced = isDenied(found.error) && flags['quiet'] === true;
+      if (!isSilenced) warnings.push(`${DEFAULT_FILE} is not used: ${readFailure(found.error)}${advice}`);
       return undefined;
     }
   }

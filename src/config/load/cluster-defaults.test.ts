@@ -63,7 +63,7 @@ describe('a cluster', () => {
 
   test('passes inherited protection to a command whose flags ignore the file', () => {
     const text = fileWith(`encryption: {recipients: [${RECIPIENT}]}, signing: {keyFile: /key}`);
-    const { protection } = readHostFile(inputOf(text).files!, {}, [])!.clusters[1]!;
+    const { protection } = readHostFile(inputOf(text).files!, {}, {}, [])!.clusters[1]!;
     expect([...protection.keys()]).toEqual(['encryption.recipients', 'signing.keyFile']);
   });
 });

@@ -75,6 +75,13 @@ export interface LoadInput {
   readonly local?: LoadContext['local'];
 }
 
+/** The fields of a manifest that show whose backup it is. */
+export interface BackupOrigin {
+  readonly clusterId: string;
+  readonly host?: string | undefined;
+  readonly member?: { readonly endpoint: string } | undefined;
+}
+
 export interface LoadedConfig {
   readonly config: Config;
   /** Set if `config` covers only a prefix of the stores, because of `--cluster PREFIX/NAME`. */
@@ -94,6 +101,11 @@ export interface LoadedConfig {
   readonly local?: LoadInput['local'];
   /** Flags name a store that the default file has for this cluster. */
   readonly hasHostStore?: boolean;
+  /**
+   * Set if a restore may inherit limits of compaction, and only the backups show whose they are.
+   * @returns undefined if the settings stay as they are
+   */
+  readonly settingsForBackups?: (name: string, backups: readonly BackupOrigin[], signal: AbortSignal) => Promise<ClusterConfig | undefined>;
   readonly selected: {
     /** The value of `--cluster`. */
     readonly cluster: string | undefined;

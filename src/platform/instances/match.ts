@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { resolvesToThisHost } from '../../etcd/cluster/address-probes.ts';
 import { hex } from '../../etcd/ids.ts';
+import type { StoredMember } from '../../mvcc/members.ts';
 import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { findInstancesBehindEndpoints } from './endpoints.ts';
 import { isMissing } from './files.ts';
@@ -235,15 +236,18 @@ function narrowed(group: readonly Match[], behind: ReadonlySet<EtcdInstance>): M
 }
 
 /** Reads the instance's own entry in the member list of its database. */
-async function readOwnMember({ identity, effective: { readAt } }: EtcdInstance): Promise<WantedMember | undefined> {
-  if (readAt === undefined) return undefined;
+async function readOwnMember(instance: EtcdInstance): Promise<WantedMember | undefined> {
+  return (await readMembersOf(instance)).find(({ id }) => hex(id) === instance.identity?.memberId);
+}
+
+/** Reads the member list of an instance's database. Empty if that fails. */
+export async function readMembersOf({ effective: { readAt } }: EtcdInstance): Promise<readonly StoredMember[]> {
+  if (readAt === undefined) return [];
   const { withFile } = await import('../../archive/file-access.ts');
   const { openBolt } = await import('../../boltdb/bolt.ts');
   const { readStoredMembers } = await import('../../mvcc/members.ts');
-  const read = (): Promise<WantedMember | undefined> =>
-    withFile(join(readAt.dataDir, 'member/snap/db'), async (file) =>
-      (await readStoredMembers(await openBolt(file))).members.find(({ id }) => hex(id) === identity?.memberId),
-    );
+  const read = (): Promise<readonly StoredMember[]> =>
+    withFile(join(readAt.dataDir, 'member/snap/db'), async (file) => (await readStoredMembers(await openBolt(file))).members);
   // The database may be damaged, or etcd may be writing to it.
-  return withDiskTimeout(readAt.dataDir, read, { timeoutMs: LOOKUP_TIMEOUT_MS }).catch(() => undefined);
+  return withDiskTimeout(readAt.dataDir, read, { timeoutMs: LOOKUP_TIMEOUT_MS }).catch(() => []);
 }

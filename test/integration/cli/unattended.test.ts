@@ -3,13 +3,12 @@
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DEFAULT_FILE } from '../../../src/config/load/default-file.ts';
-import { realFiles } from '../../../src/config/load/file-access.ts';
 import { OPENSSH_KEY, OPENSSH_PUBLIC } from '../../support/backups/signing-keys.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
-import { type CliResult, runInProcess } from '../../support/run-in-process.ts';
+import { runBesideFile } from '../../support/default-file.ts';
 import { runWarden, type WardenResult } from '../../support/run-warden.ts';
 import { type Gateway, startGateway } from '../../support/stores/s3-gateway.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
@@ -55,15 +54,6 @@ const ROOT = join(import.meta.dirname, '../../..');
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
 type Environment = Readonly<Record<string, string>>;
-
-/** @param file takes the place of the default configuration file */
-async function runHere(args: readonly string[], env: Environment, file: string): Promise<CliResult> {
-  const original = { ...realFiles };
-  const redirected = (path: string): string => (path === DEFAULT_FILE ? file : path);
-  using _stat = vi.spyOn(realFiles, 'stat').mockImplementation((path) => original.stat(redirected(path)));
-  using _read = vi.spyOn(realFiles, 'read').mockImplementation((path) => original.read(redirected(path)));
-  return await runInProcess(args, { env });
-}
 
 function runAsProcess(args: readonly string[], env: Environment, file: string): Promise<WardenResult> {
   const hook = `${file}.cjs`;
@@ -149,7 +139,7 @@ describe.each([{ host: 'with' }, { host: 'without' }])('correct unattended calls
     const endpoints = call.line.includes('--endpoints') ? {} : { ETCDCTL_ENDPOINTS: own.endpoints[0]! };
     const env = { STATE_DIRECTORY: join(directory, 'state'), ...endpoints };
     // The jobs of `run` are processes, which start fast only from the bundle.
-    const start = call.line.startsWith('run ') ? runAsProcess : runHere;
+    const start = call.line.startsWith('run ') ? runAsProcess : runBesideFile;
     const { code, stdout, stderr } = await start(argsOf(call, run), env, join(directory, 'config.yaml'));
     expect(code, stdout + stderr).toBe(0);
     return stderr.split('\n').filter((line) => /^(?:warning|note|error):|"level":"(?:warn|error)"/.test(line));

@@ -25,6 +25,7 @@ import { pick } from '../../output/json.ts';
 import { table } from '../../output/table.ts';
 import { labelled, type Text } from '../../output/text.ts';
 import { changeLogNotes, windowText } from '../../output/recovery-window.ts';
+import { allRejectedText } from '../../../catalog/unsigned.ts';
 import { withCatalog } from '../../selection.ts';
 import { defineCommand, firstGiven, type ClusterSummary, type ParsedFlags } from '../../command.ts';
 import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
@@ -87,7 +88,8 @@ export const definition = defineCommand({
           unreachable: catalog.unreachable.map(({ store }) => store),
         }));
         const rules = settings === undefined ? [] : rulesByStore(settings.retention);
-        const absence = rows.length === 0 && (await describeMissingBackups(cluster, stores, invocation.context));
+        const rejection = allRejectedText(catalog);
+        const absence = rows.length === 0 && (rejection ?? (await describeMissingBackups(cluster, stores, invocation.context)));
         const notes = [...catalogNotes(catalog), ...changeLogNotes(catalog, changes, now.getTime())];
         return {
           json: {
