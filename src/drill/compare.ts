@@ -138,6 +138,7 @@ export interface OfflineOptions {
   readonly dataDir: string;
   readonly cluster: NewCluster;
   readonly minor: EtcdMinor;
+  readonly logOffset: bigint;
   readonly record: RestoreRecord;
   readonly scratchDirectory: string;
   readonly encrypted: boolean;
@@ -164,8 +165,8 @@ async function checkDatabase({ dataDir, record, cluster, scratchDirectory, encry
   });
 }
 
-async function checkWal({ dataDir, cluster, minor, signal }: OfflineOptions): Promise<void> {
-  const expected = encodeWal(cluster.members[0]!, cluster, minor);
+async function checkWal({ dataDir, cluster, minor, logOffset, signal }: OfflineOptions): Promise<void> {
+  const expected = encodeWal(cluster.members[0]!, cluster, minor, { logOffset });
   await withFile(join(dataDir, 'member/wal', WAL_FILE_NAME), async (file) => {
     requireEqual('size of the write-ahead log', file.size, WAL_FILE_BYTES);
     if (!(await file.read(0, expected.length, signal)).equals(expected))

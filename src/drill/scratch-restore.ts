@@ -78,7 +78,7 @@ async function restoreAndVerifyIn(
   const dataDir = join(directory, 'data');
   const startedMs = performance.now();
   report(`restoring ${source.name} into ${name}`);
-  const { record } = await buildMembers(
+  const { record, database } = await buildMembers(
     {
       source,
       cluster,
@@ -98,7 +98,8 @@ async function restoreAndVerifyIn(
   const stats = { revision: record.revision, keyCount: record.keyCount };
   if (etcd === undefined) {
     report('checking the restored data directory');
-    await checkOffline({ dataDir, cluster, minor: request.minor, record, scratchDirectory: directory, encrypted, signal });
+    const { logOffset } = database;
+    await checkOffline({ dataDir, cluster, minor: request.minor, logOffset, record, scratchDirectory: directory, encrypted, signal });
     return { ...stats, recoveryMs: msSince(startedMs), sampled: 0 };
   }
   report(`starting etcd ${etcd.version} on the restored data`);

@@ -35,7 +35,15 @@ import type { LocalMember } from './host/types.ts';
 import type { Rebuild } from './journal.ts';
 import { checkDiskSpace, checkQuota, fullDatabaseWarning } from './room.ts';
 import { listedFrom, type Situation } from './situation.ts';
-import { chooseRevisions, chooseSource, newestBackupIn, type ChosenSource, type Revisions, type SourceRequest } from './source.ts';
+import {
+  chooseRevisions,
+  chooseSource,
+  newestBackupIn,
+  raftLogOf,
+  type ChosenSource,
+  type Revisions,
+  type SourceRequest,
+} from './source.ts';
 
 export interface Proposal {
   readonly rebuild: Omit<Rebuild, keyof ConfirmedRebuild> &
@@ -240,6 +248,7 @@ function newRebuild(
     etcdVersion: prepared.minor.minor,
     kubernetes: prepared.request.source.kubernetes === true,
     auth: prepared.summary?.auth,
+    ...(prepared.summary?.auth === true && raftLogOf(revisions, prepared)),
     sourceHosts: sourceHostsOf(prepared),
     controlPlane: planned?.controlPlane,
   };

@@ -15,6 +15,7 @@ import { differenceIn, type HistoryComparison, unknownBecause } from '../format/
 import { displayKey } from '../inspect/display/text.ts';
 import { type Head, readHead } from '../mvcc/head.ts';
 import { keyOf, type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
+import { entriesUpTo } from '../mvcc/raft-index.ts';
 import { isRevision, isTombstone } from '../mvcc/revision.ts';
 import type { DataDirectory } from '../restore/from-member/inspect.ts';
 
@@ -53,7 +54,7 @@ export async function compareWithMember(
 ): Promise<HistoryComparison> {
   const { index, term } = disk.applied;
   // In one raft log, terms never fall.
-  if (disk.log !== undefined && status.raftIndex >= BigInt(index) && status.raftTerm < BigInt(term))
+  if (disk.log !== undefined && entriesUpTo(status.raftIndex) >= entriesUpTo(BigInt(index)) && status.raftTerm < BigInt(term))
     return { kind: 'other', reason: `it is in raft term ${status.raftTerm}, but this host has applied an entry of term ${term}` };
   return compareTwice(disk, signal, (records, head) =>
     withMember(access, status.endpoint, async (client): Promise<HistoryComparison> => {

@@ -190,6 +190,10 @@ export interface Rebuild extends ConfirmedRebuild, KeptSource {
   readonly auth?: boolean | undefined;
   /** The keys that make Patroni wait. Undefined if the data could not be searched, and in older journals. */
   readonly waitingKeys?: readonly string[] | undefined;
+  /** The raft log goes on at the index of the source: the data of a sole member with authentication. */
+  readonly keepsRaftIndex?: boolean;
+  /** The new raft log starts above every login token, so clients with a password need no restart. */
+  readonly rejectsOldTokens?: boolean;
   /** Set if the recovery also builds the kubeadm control plane of this host. */
   readonly controlPlane?: NewControlPlane | undefined;
 }

@@ -175,7 +175,7 @@ type Restarted = Pick<RebuildJournal, 'rebuild' | 'apiServers'> & { readonly mem
 export function restartSteps(journal: Restarted | undefined, after: 'recovered' | 'undone', etcdctl?: Etcdctl): Step[] {
   const changesPatroni = after === 'recovered' && journal?.rebuild.omitsLeaderKeys === true;
   const facts = {
-    hasStaleTokens: journal?.rebuild.auth !== false,
+    hasStaleTokens: hasStaleTokens(journal, after),
     waitingKeys: changesPatroni ? journal.rebuild.waitingKeys : [],
     etcdctl,
   };
@@ -185,6 +185,12 @@ export function restartSteps(journal: Restarted | undefined, after: 'recovered' 
   const caches = { ...restartCaches('API servers'), notes: lacksNewerObjects ? [NEWER_OBJECTS_NOTE] : [] };
   const hasRestartedApiServers = journal.member?.platform === 'kubeadm' && after === 'recovered';
   return [...(hasRestartedApiServers ? [] : [restartApiServers(journal, after)]), ...stepsWith(caches)];
+}
+
+/** An undo returns to a raft log that is below the tokens of the new cluster. */
+function hasStaleTokens(journal: Restarted | undefined, after: 'recovered' | 'undone'): boolean {
+  const rejectsOldTokens = after === 'recovered' && journal?.rebuild.rejectsOldTokens === true;
+  return journal?.rebuild.auth !== false && !rejectsOldTokens;
 }
 
 function restartApiServers({ member, rebuild, apiServers = [] }: Restarted, after: 'recovered' | 'undone'): Step {

@@ -5,6 +5,7 @@ import { requireSignedMarks } from '../catalog/latest-checks.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
+import { startsAboveOldLogs } from '../mvcc/raft-index.ts';
 import { hasPrefixes } from '../restore/build/database/records.ts';
 import { bumpAbove, refuseEndOfHistory } from '../restore/prepare/bump.ts';
 import { isWithin } from '../util/mounts.ts';
@@ -79,11 +80,14 @@ export function fixedOptionsOf(member: LocalMember, rebuild: Rebuild, { options,
     without: without.map((prefix) => Buffer.from(prefix)),
     defragmented,
     dropsBumpedHistory,
+    keepsRaftIndex: rebuild.keepsRaftIndex,
     bump: bump === undefined ? 'none' : { by: BigInt(bump) },
     leaderKeys: rebuild.omitsLeaderKeys === true ? 'omit' : 'keep',
   };
   const purpose = { kind: 'recovery', isConfirmed: true } as const;
-  return { ...optionsFor(member, options, from), purpose, token, etcdVersion, content, acceptSuspect };
+  // etcdutl always starts the raft log again.
+  const builder = rebuild.keepsRaftIndex === true ? 'native' : options.builder;
+  return { ...optionsFor(member, options, from), purpose, builder, token, etcdVersion, content, acceptSuspect };
 }
 
 function restoreSourceOf(source: FixedSource, applier: LogApplier): Source {
@@ -355,6 +359,17 @@ export function chooseRevisions(
   const refusal = keepsHistory === true && !isKubernetes ? refuseEndOfHistory(content, by) : undefined;
   if (refusal !== undefined) throw refusal;
   return { source, seen, bump: content.bump === 'none' ? undefined : by };
+}
+
+/** Decides where the raft log of data with authentication starts. */
+export function raftLogOf(
+  { source, seen, bump, isComplete }: Revisions,
+  { highestRevision }: Pick<PreparedRestore, 'highestRevision'>,
+): Pick<Rebuild, 'keepsRaftIndex' | 'rejectsOldTokens'> {
+  const highest = maxOf(seen, highestRevision);
+  if (bump !== undefined) return { rejectsOldTokens: startsAboveOldLogs(source + bump, highest) };
+  // After an undo, clients may still hold tokens of the cluster that was undone.
+  return isComplete === true ? { keepsRaftIndex: true, rejectsOldTokens: highest === source } : {};
 }
 
 /** Only the intact data of a cluster's only member cannot be behind what a client has seen. */

@@ -41,6 +41,7 @@ import { ownKey, ownKeys } from '../etcd/kv/own-keys.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
 import type { AcceptedData } from '../format/types.ts';
 import { keyOf } from '../mvcc/key-value.ts';
+import { entriesUpTo } from '../mvcc/raft-index.ts';
 import { withStores } from '../store/stores.ts';
 import { clusterText } from '../util/names.ts';
 import { abortAfter, withTimeout } from '../util/timeouts.ts';
@@ -264,7 +265,7 @@ async function detectNewHistory(
 const READ_TIMEOUT_MS = 15_000;
 const NUL = Buffer.from([0]);
 
-interface RunningCluster extends ProbedCluster {
+export interface RunningCluster extends ProbedCluster {
   /** Set if the counters or the uncompacted records show another history. */
   readonly next: NewHistory | undefined;
   readonly keyPrefix: string;
@@ -295,7 +296,11 @@ function acceptanceWarningOf(loss: DataLoss): string {
   return `with this acceptance, \`latest\` lacks many keys: ${describeDataLoss(loss)}. If you did not intend that: ${advice}`;
 }
 
-function replacementEvidenceOf(loss: DataLoss, { view, next }: RunningCluster, content: LiveContent | undefined): string | undefined {
+export function replacementEvidenceOf(
+  loss: DataLoss,
+  { view, next }: RunningCluster,
+  content: LiveContent | undefined,
+): string | undefined {
   if (next !== undefined) return next.reason;
   const { manifest } = loss.emptied;
   const { clusterId, revision, raftIndex } = observedClusterOf(view);
@@ -310,7 +315,7 @@ function replacementEvidenceOf(loss: DataLoss, { view, next }: RunningCluster, c
   // Each revision needs a raft entry. A restore brings revisions without their entries.
   if (manifest.history === undefined) return undefined;
   const newRevisions = revision - BigInt(manifest.revision);
-  const newEntries = (content?.raftIndex ?? raftIndex) - BigInt(manifest.history.raftIndex);
+  const newEntries = entriesUpTo(content?.raftIndex ?? raftIndex) - entriesUpTo(BigInt(manifest.history.raftIndex));
   const hasJumped = newRevisions > 0n && newRevisions > newEntries;
   return hasJumped ? `its revision has jumped from ${manifest.revision} to ${revision}` : undefined;
 }

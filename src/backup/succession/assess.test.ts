@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { disputeOf } from './assess.ts';
+import type { MemberStatus } from '../../etcd/types.ts';
+import { disputeOf, partyOf } from './assess.ts';
 import type { Party, RivalVoter } from './verdict.ts';
 
 const OLD: Party = { clusterId: 'old', members: [], revision: '100', isRestored: false };
@@ -31,4 +32,13 @@ test.each<[string, string, Party, string[]]>([
 test('a cluster that has lost no host to the selected one is a rival only if it has the backups', () => {
   expect(outcomeOf(EMPTY, [], 'absent')).toBe('selected');
   expect(outcomeOf(EMPTY, ['old'], 'absent')).toBe('undecided');
+});
+
+test.each([
+  [100n, 140n, false],
+  [1_000_000_100n, 5n, true],
+  [1_000_000_100n, 1_000_000_000_005n, true],
+])('whether a cluster at revision %i and raft index %i comes from a snapshot: %s', (revision, raftIndex, isRestored) => {
+  const responder = { endpoint: 'http://a:2379', memberId: '1', status: { revision, raftIndex } as MemberStatus };
+  expect(partyOf('c', [responder], []).isRestored).toBe(isRestored);
 });

@@ -14,6 +14,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, ListedMember, MemberError } from '../../etcd/types.ts';
 import { graphOf, linkOf } from '../../format/succession-graph.ts';
 import { asContested, isKnownTo, MAX_RECORDS_IN_ETCD, type Succession } from '../../format/succession.ts';
+import { entriesUpTo } from '../../mvcc/raft-index.ts';
 import { abortAfter, withTimeout } from '../../util/timeouts.ts';
 import { compareNames, pushAll } from '../../util/values.ts';
 import { lacksRunningVoters, probeKeptQuorum, probeSlowMembers } from './contest.ts';
@@ -269,7 +270,7 @@ function endpointErrorOf({ clientUrls }: ListedMember, access: ClusterAccess, { 
   return silent.find(({ endpoint }) => addresses.has(endpoint))?.error;
 }
 
-function partyOf(clusterId: string, responders: readonly Responder[], listed: readonly ListedMember[]): Party {
+export function partyOf(clusterId: string, responders: readonly Responder[], listed: readonly ListedMember[]): Party {
   const nameOf = (memberId: string): string => listed.find(({ id }) => hex(id) === memberId)?.name || memberId;
   const statuses = responders.flatMap(({ status }) => status ?? []).toSorted((a, b) => Number(b.revision - a.revision));
   // The member with the newest data comes first.
@@ -279,7 +280,7 @@ function partyOf(clusterId: string, responders: readonly Responder[], listed: re
     members: newestFirst.map(({ memberId, endpoint }) => ({ name: nameOf(memberId), endpoint })),
     revision: statuses[0]?.revision.toString(),
     // Each revision needs a raft entry, and a restore starts the raft log again.
-    isRestored: statuses.some(({ revision, raftIndex }) => revision > raftIndex),
+    isRestored: statuses.some(({ revision, raftIndex }) => revision > entriesUpTo(raftIndex)),
   };
 }
 

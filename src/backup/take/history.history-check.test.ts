@@ -271,3 +271,16 @@ test('a backup does not continue a history if the cluster has lost changes that 
   // After a compaction nothing can be compared, but the recorder has detected the rollback.
   expect(await relationOf(now, [], true)).toBe('other');
 });
+
+test.each([0n, 1_000_000_000_000n])('a restore is recognized by its few raft entries, also if its log starts after %i', async (offset) => {
+  const random = seeded(1);
+  const store = memoryStore('local');
+  const original = written(fresh('etcd'), 30, random);
+  await backUp(original, store, await read(store), START, true);
+  // The log has outgrown the old one, and the bump hides the records.
+  const successor = written({ ...restored('etcd', original, 1_000_000_000n), raftIndex: offset + 6n }, 80, random);
+  const first = await backUp(successor, store, await read(store), START + 60_000, true);
+  expect(first?.history?.relation).toBe('other');
+  const second = await backUp(written(successor, 5, random), store, await read(store), START + 120_000, true);
+  expect(second).toMatchObject({ lineage: first?.lineage, history: { relation: 'same' } });
+});

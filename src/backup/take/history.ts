@@ -31,6 +31,7 @@ import type { RandomBytes } from '../../format/ids.ts';
 import { DIVERGED_WARNING, divergedWarningOf } from '../../format/stored-texts.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { Head } from '../../mvcc/head.ts';
+import { entriesUpTo, raftIndexText } from '../../mvcc/raft-index.ts';
 import { count } from '../../util/words.ts';
 import type { Verdict } from '../../verify/proof/verdict.ts';
 
@@ -153,8 +154,8 @@ export class HistoryCheck {
     let comparison: HistoryComparison | undefined;
     for (const { id, manifest } of comparableBackups(catalog, assignment.generationId)) {
       if (hasRestartedRaftLog(head, manifest)) {
-        const before = `at backup ${id} it was ${manifest.history?.raftIndex} for revision ${manifest.revision}`;
-        const reason = `the raft index ${head.consistentIndex} is too low for revision ${head.revision}: ${before}`;
+        const before = `at backup ${id} it was ${raftIndexText(BigInt(manifest.history?.raftIndex ?? 0))} for revision ${manifest.revision}`;
+        const reason = `the raft index ${raftIndexText(head.consistentIndex ?? 0n)} is too low for revision ${head.revision}: ${before}`;
         return { kind: 'other', reason };
       }
       comparison = await compareFingerprints(manifest.history?.records ?? [], records, head, { salt: saltOf(manifest), signal });
@@ -192,7 +193,8 @@ function isDamage(error: unknown): boolean {
 function hasRestartedRaftLog({ revision, consistentIndex }: Head, before: Manifest): boolean {
   const beforeRevision = BigInt(before.revision);
   if (consistentIndex === undefined || before.history === undefined || revision <= beforeRevision) return false;
-  return consistentIndex - BigInt(before.history.raftIndex) + RAFT_INDEX_TOLERANCE < revision - beforeRevision;
+  const newEntries = entriesUpTo(consistentIndex) - entriesUpTo(BigInt(before.history.raftIndex));
+  return newEntries + RAFT_INDEX_TOLERANCE < revision - beforeRevision;
 }
 
 /** Returns the backups newest first. Backups before one with an unknown relation may have a different history. */

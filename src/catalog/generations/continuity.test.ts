@@ -43,6 +43,18 @@ describe('whether a cluster continues its history', () => {
     });
   });
 
+  test.each([
+    ['90', 9n, '9, but it was 90'],
+    ['90', 1_000_000_000_009n, '1000000000000 + 9, but it was 90'],
+    ['1000000000090', 2_000_000_000_009n, '2000000000000 + 9, but it was 1000000000000 + 90'],
+    ['1000000000090', 1_000_000_000_091n, undefined],
+  ])('a shorter raft log starts a new generation, wherever it starts: %s, then %i', (before, raftIndex, indexes) => {
+    const backup = backupAt(1, { revision: '50', raftTerm: '2', history: { relation: 'first', raftIndex: before, records: [] } });
+    const detected = detectGeneration(catalogOf([backup]), { clusterId, revision: 1_000_000_060n, raftTerm: 2n, raftIndex });
+    const reason = `history moved back: the raft index is ${indexes} at backup ${backup.id}`;
+    expect(detected).toMatchObject(indexes === undefined ? { kind: 'same' } : { kind: 'new', reason });
+  });
+
   test('revisions beyond 2^53 are compared exactly', () => {
     const huge = [backupAt(1, { revision: '9007199254740993' })];
     const observed = { clusterId, raftTerm: 9n, raftIndex: 9n };

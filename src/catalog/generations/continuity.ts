@@ -3,6 +3,7 @@
  * backup also compares the records of its snapshot: see refineAssignment in assignment.ts.
  */
 import { isUncontradicted } from '../../format/history-comparison.ts';
+import { entriesUpTo, raftIndexText } from '../../mvcc/raft-index.ts';
 import { backupsFor } from '../choice.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { isAnnounced } from './announcements.ts';
@@ -40,8 +41,9 @@ export function newGenerationReason(observed: ObservedCluster, generation: Gener
     if (observed.raftTerm < BigInt(manifest.raftTerm))
       return `history moved back: the raft term is ${observed.raftTerm}, but it was ${manifest.raftTerm} at backup ${id}`;
     // The raft term of a young cluster is always low, but a restore also resets the raft index.
-    if (manifest.history !== undefined && observed.raftIndex < BigInt(manifest.history.raftIndex))
-      return `history moved back: the raft index is ${observed.raftIndex}, but it was ${manifest.history.raftIndex} at backup ${id}`;
+    const raftIndex = BigInt(manifest.history?.raftIndex ?? 0);
+    if (entriesUpTo(observed.raftIndex) < entriesUpTo(raftIndex))
+      return `history moved back: the raft index is ${raftIndexText(observed.raftIndex)}, but it was ${raftIndexText(raftIndex)} at backup ${id}`;
   }
   return undefined;
 }

@@ -11,6 +11,7 @@ import type { MemberClient } from '../../etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { WatchResponse } from '../../etcd/transport/watch-parser.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
+import { entriesUpTo } from '../../mvcc/raft-index.ts';
 import type { Store } from '../../store/types.ts';
 import { Backlog, PROGRESS_INTERVAL_MS } from './backlog.ts';
 import { type Break, RevisionChain } from './revision-chain.ts';
@@ -42,6 +43,10 @@ const RETRY_MS = 500;
 const MAX_RETRY_MS = 10_000;
 /** After a crash of all members, the newest entries may be counted again. */
 const INDEX_TOLERANCE = 100n;
+
+export function hasMovedBack(now: RaftPosition, seen: RaftPosition): boolean {
+  return now.term < seen.term || entriesUpTo(now.index) + INDEX_TOLERANCE < entriesUpTo(seen.index);
+}
 
 /** @returns why the contiguous range of revisions ended; undefined after `stop` */
 export async function record(request: RecordRequest): Promise<Break | undefined> {
@@ -155,10 +160,10 @@ export class Recorder {
   }
 
   #isOtherHistory({ clusterId, revision, raftTerm, raftIndex }: ObservedCluster): boolean {
-    const { term, index } = this.#raft;
     if (clusterId !== this.#request.clusterId || revision < this.#chain.last) return true;
-    if (raftTerm < term || raftIndex + INDEX_TOLERANCE < index) return true;
-    this.#raft = { term: raftTerm, index: raftIndex > index ? raftIndex : index };
+    if (hasMovedBack({ term: raftTerm, index: raftIndex }, this.#raft)) return true;
+    const { index } = this.#raft;
+    this.#raft = { term: raftTerm, index: entriesUpTo(raftIndex) > entriesUpTo(index) ? raftIndex : index };
     return false;
   }
 

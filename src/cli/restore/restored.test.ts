@@ -162,6 +162,13 @@ describe('the result of a restore', () => {
     expect(screenOf({ platform: 'plain', members: ONE, into: 'in place' })).toMatch(/SWAP\n.*undoes a bump: restart the clients again/);
   });
 
+  test('says that the way back needs a restart of clients with a password, even if the restore needs none', () => {
+    const changes = { source: plannedSource({ auth: true, kubernetes: false }), rejectsOldTokens: true };
+    const [steps, wayBack] = screenOf({ platform: 'plain', members: ONE, into: 'in place', changes }).split('to roll back');
+    expect(steps).not.toContain('password');
+    expect(wayBack).toContain('restart each client that logs in with a password');
+  });
+
   test('says where each of two ways back leads', () => {
     const rollbacks = [
       { command: 'LAST', builtBy: 'restore' },

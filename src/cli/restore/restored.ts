@@ -9,6 +9,7 @@ import { patroniLinesOf } from '../../restore/build/database/omitted-keys.ts';
 import type { BuildResult, BuiltDatabase } from '../../restore/build/types.ts';
 import type { FinishedRestore } from '../../restore/flows/restore.ts';
 import { hasUncheckedValues, reconstructionText } from '../../restore/from-member/reconstruction.ts';
+import { LOGINS_AFTER_ROLLBACK_NOTE } from '../../restore/plan/clients.ts';
 import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/plan.ts';
 import { remainingSteps } from '../../restore/plan/remaining.ts';
 import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
@@ -185,6 +186,7 @@ function rollbackText({ rollbacks, brief, plan }: FinishedRestore): Text {
     headingOf(around !== undefined, hasOtherHosts),
     indentedCommands(commands, INDENT),
     'this deletes no data, but undoes a bump: restart the clients again',
+    plan.source.auth !== false && LOGINS_AFTER_ROLLBACK_NOTE,
     [...new Set(byMember.map(destinationText))],
     earlier.map((rollback) => earlierText({ ...rollback, command: printed(rollback.command) })),
     hasOtherHosts && earlier.length > 0 && 'go back to the same cluster on all hosts',

@@ -23,6 +23,7 @@ import type { OpenedBackups } from '../stored-backups.ts';
 import type { CheckContext, CheckReport, Finding } from '../types.ts';
 import { identifyOwnerForReport } from '../../changes/probe-owner.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
+import { entriesUpTo } from '../../mvcc/raft-index.ts';
 
 /** To replay an old revision, etcd reads all later ones. `status` and the daemon run too often for a long replay. */
 const MAX_ROUTINE_REVISIONS = 20_000n;
@@ -80,7 +81,7 @@ export async function checkForRollback(checkContext: CheckContext): Promise<Chec
 
   const { clusterId, raftTerm, raftIndex } = observedClusterOf(view);
   const current = { epoch: `${newestBackup} ${clusterId} ${raftTerm}`, raftIndex: String(raftIndex) };
-  const hasContinued = previous?.epoch === current.epoch && BigInt(previous.raftIndex) <= raftIndex;
+  const hasContinued = previous?.epoch === current.epoch && entriesUpTo(BigInt(previous.raftIndex)) <= entriesUpTo(raftIndex);
   const compare = async (): Promise<Finding[]> => {
     const backups = await stored.read();
     if (backups === undefined) return [];

@@ -44,12 +44,12 @@ test('the bump of a restore does not suspend the compaction that etcd-warden did
   expect(takeoverHour(bumped, { past: { ...EMPTY_PAST, compaction: OWN, foreign } })).toBeGreaterThan(24);
 });
 
-describe('the bump of a cluster that etcd-warden has never compacted', () => {
+describe.each([0n, 1_000_000_000_000n])('the bump of a cluster that etcd-warden has never compacted, with a log after %i', (logOffset) => {
   const BUMP = 1_000_000_020n;
   /** The raft log starts with the restore, and has one entry for each revision since. */
   function restored(hour: number, { bump = BUMP, compacted = 0n, hoursAgo = 0 } = {}): Partial<ClusterState> {
     const written = revisionAt(hour + hoursAgo);
-    const members = clusterOf(1, { each: () => TIDY }).members.map((member) => ({ ...member, raftIndex: written + 5n }));
+    const members = clusterOf(1, { each: () => TIDY }).members.map((member) => ({ ...member, raftIndex: logOffset + written + 5n }));
     return { revision: bump + written, compactRevision: bump + compacted, members };
   }
 

@@ -1,4 +1,5 @@
 /** Determines who compacts a cluster routinely. etcd-warden does so only if it is told to, or if nobody else does. */
+import { entriesUpTo } from '../../mvcc/raft-index.ts';
 import { maximum, maxOf } from '../../util/values.ts';
 import { DAY_MS, formatDurationShort, HOUR_MS } from '../../util/units.ts';
 import { refusedCheck, type RuleCheck, type View } from './view.ts';
@@ -179,7 +180,8 @@ function isCompactedByOther(state: ClusterState): boolean {
  * compacted, and starts a new raft log. Each revision takes a raft entry, so no compactor jumps beyond the raft index.
  */
 function isOnlyBumped({ compactRevision = 0n, past: { compaction, foreign }, members }: ClusterState): boolean {
-  const isBump = (from: bigint, to: bigint): boolean => to - from >= MIN_BUMP && members.every(({ raftIndex }) => raftIndex < to - from);
+  const entries = raftEntriesOf(members);
+  const isBump = (from: bigint, to: bigint): boolean => to - from >= MIN_BUMP && entries < to - from;
   const own = compaction?.revision ?? 0n;
   if (foreign === undefined || foreign.revision <= own) return isBump(own, compactRevision);
   const wasBump = !foreign.isRepeated && isBump(own, foreign.revision);
@@ -189,9 +191,12 @@ function isOnlyBumped({ compactRevision = 0n, past: { compaction, foreign }, mem
 /** An old bump may hide later compactions. It hides none if nearly every raft entry has left a readable revision. */
 export function mayBumpHideCompaction(state: ClusterState): boolean {
   const { revision, compactRevision = 0n, members } = state;
-  const entries = members.reduce((highest, { raftIndex }) => maxOf(highest, raftIndex), 0n);
-  const unexplained = entries - (revision - compactRevision);
+  const unexplained = raftEntriesOf(members) - (revision - compactRevision);
   return isOnlyBumped(state) && (unexplained < 0n || unexplained >= MIN_REVISIONS);
+}
+
+function raftEntriesOf(members: ClusterState['members']): bigint {
+  return members.reduce((highest, { raftIndex }) => maxOf(highest, entriesUpTo(raftIndex)), 0n);
 }
 
 type Timeline = Pick<ClusterState, 'marks' | 'revision' | 'nowMs'>;

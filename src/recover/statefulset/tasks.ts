@@ -173,13 +173,13 @@ export const TASKS = {
     return { ...built, olderVersions, database: await readDigest(databaseOf(context.member), context.signal) };
   },
 
-  /** Builds the member from the database that it has received. That has its final content already. */
+  /** Builds the member from the database that it has received. That has its final content already, and the index at which every log must start. */
   async copy({ database, rebuild, ...move }: Move & { readonly rebuild: Rebuild; readonly database: BuiltDatabase }, context: TaskContext) {
     if ((await readDigest(RECEIVED_DATABASE, context.signal)).sha256 !== database.sha256)
       throw new WardenError('snapshot-hash-mismatch', `the database was damaged on its way to ${context.member.name}`);
     const source = { kind: 'file', path: RECEIVED_DATABASE, identity: undefined, revision: undefined } as const;
-    const unfiltered = { ...move, rebuild: { ...rebuild, source, bump: undefined, only: [], without: [], omitsLeaderKeys: false } };
-    const built = await build(unfiltered, context);
+    const unchanged = { source, bump: undefined, only: [], without: [], omitsLeaderKeys: false, keepsRaftIndex: true };
+    const built = await build({ ...move, rebuild: { ...rebuild, ...unchanged } }, context);
     await rm(RECEIVED_DATABASE);
     return built;
   },

@@ -43,7 +43,7 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
     const { database, builder } = await buildDatabases(request, chosen, stagings, context);
     logger.debug({ builder: builder.name, reason: builder.reason, hash: database.hash }, 'built the database');
     for (const staging of stagings) {
-      await writeLogs(staging, cluster, minor);
+      await writeLogs(staging, cluster, minor, database.logOffset);
       await finishStaging(staging, request, signal);
       await syncStaging(staging);
     }

@@ -78,6 +78,7 @@ function toolLimitation({ minor, content, alarms }: Omit<BuilderOptions, 'builde
   if (content.defragmented) return `${tool} copies the database without defragmenting it`;
   if (alarms) return `${tool} keeps the alarms of the snapshot`;
   if (content.bump !== 'none') return `${tool} bumps revisions by adding a record with an empty key that is never removed`;
+  if (content.keepsRaftIndex === true) return `${tool} cannot keep the raft index`;
   if (content.leaderKeys === 'omit') return `${tool} cannot omit leader keys`;
   return undefined;
 }
@@ -130,6 +131,7 @@ export async function buildWithEtcdutl(
       source: withRepairs(read, repairs),
       builder: 'etcdutl',
       raisedFrom: undefined,
+      logOffset: 0n,
       droppedAlarms: 0,
       orphanedLeases: 0,
     };

@@ -108,7 +108,10 @@ function idOf(data: string | Buffer): bigint {
   return createHash('sha1').update(data).digest().readBigUInt64BE(0);
 }
 
-/** `defragmented` and `dropsBumpedHistory` are omitted, because they change no data that a client can read. */
+/**
+ * `defragmented` and `dropsBumpedHistory` are omitted, because they change no data that a client can read. The start of
+ * the raft log follows from the source and the bump. Only `recover` keeps a raft index, and its token is random.
+ */
 function contentParts({ revision, only, without, bump, leaderKeys }: Content): string[] {
   const prefixes = (name: string, list: readonly Buffer[]): string[] => {
     const hex = list.map((each) => each.toString('hex')).toSorted(byBytes);

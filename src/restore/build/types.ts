@@ -33,6 +33,8 @@ export interface Content {
   readonly dropsBumpedHistory?: boolean | undefined;
   /** `auto` is the default bump. `if-kubernetes` makes it only for Kubernetes data, and is for drills, which no client sees. */
   readonly bump: 'auto' | 'if-kubernetes' | 'none' | { readonly by: bigint };
+  /** The new raft log ends at the index of the source, as with `--force-new-cluster`. It has no effect with a bump. */
+  readonly keepsRaftIndex?: boolean | undefined;
   /** `omit` drops Patroni's leader keys (database/omitted-keys.ts), and adds its markers. Undefined if that would change nothing. */
   readonly leaderKeys?: 'omit' | 'keep' | undefined;
 }
@@ -59,6 +61,8 @@ export interface RestoreSource {
   readonly backup: Backup | undefined;
   /** For a data directory: the ID of its cluster, in hex. */
   readonly clusterId?: string;
+  /** For a data directory: the last index of its raft log. A login need not advance the index in the database. */
+  readonly raftIndex?: bigint;
   /** Part of the new cluster's token, so it differs for different data. For a backup or a file, it is the SHA-256 of the database. */
   readonly identity: string;
   readonly databaseBytes: number;
@@ -111,6 +115,8 @@ export interface BuiltDatabase {
   readonly keyCount: number;
   /** The original revision of the snapshot, if the restore bumped it. */
   readonly raisedFrom: bigint | undefined;
+  /** The raft index after which the new log starts. */
+  readonly logOffset: bigint;
   readonly kubernetes: boolean;
   readonly droppedAlarms: number;
   /** The keys of an older revision whose lease had ended, and that got a short one. */

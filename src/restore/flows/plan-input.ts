@@ -53,6 +53,7 @@ export function planInputOf(
     givenToken: prepared.givenToken,
     areIdsUnknown: isSavedFirst && request.cluster.members.length > 1,
     attempt: request.attempt,
+    rejectsOldTokens: prepared.rejectsOldTokens,
     // Every host must apply the same changes.
     content: { ...request.content, revision: prepared.chosen?.recoveryPoint?.revision ?? request.content.revision },
     waitingKeys: waitingKeysOf(prepared.leases),

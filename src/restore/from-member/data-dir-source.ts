@@ -136,6 +136,7 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
     name: options.path,
     backup: undefined,
     clusterId: hex(log.clusterId),
+    raftIndex: BigInt(log.last.index),
     identity: identityOf(log, lastEntry, summary),
     databaseBytes: directory.databaseBytes,
     proof: undefined,

@@ -20,6 +20,9 @@ export const RESTART_CLIENTS: PlanStep = step({
   where: WHERE_PHRASES.sameClients,
 });
 
+/** The old raft log is below the tokens of the restored cluster, also where the restore itself has needed no restart. */
+export const LOGINS_AFTER_ROLLBACK_NOTE = 'then restart each client that logs in with a password, Patroni too';
+
 export function restartControllers(kubectl: string): string[] {
   return ['daemonset', 'deployment'].map((kind) => `${kubectl} -n kube-system rollout restart ${kind}`);
 }
@@ -58,7 +61,7 @@ export function clientFactsOf(input: PlanInput, members: readonly MemberPlan[]):
   // RKE2 and k3s restore an export, which keeps every key.
   const changesPatroni = content.leaderKeys === 'omit' && PLATFORM_TABLE[platform].rancher === undefined;
   return {
-    hasStaleTokens: source.auth !== false,
+    hasStaleTokens: source.auth !== false && input.rejectsOldTokens !== true,
     waitingKeys: changesPatroni ? input.waitingKeys : [],
     etcdctl: endpoints.length === 0 ? undefined : (...args) => etcdctl({ ...login, endpoints }, ...args),
   };

@@ -684,6 +684,12 @@ test.each(['plain', 'systemd', 'kubeadm', 'k3s'] as const)('with authentication,
   }
 });
 
+test('a plan restarts no client for its password if the new raft log starts above every token', () => {
+  const plan = planOf(plannedInput({ source: plannedSource({ auth: true }), rejectsOldTokens: true }));
+  expect(plan.steps.map(({ name }) => name)).not.toContain('restart-logins');
+  expect(stepOf(plan, 'restart-caches').title).toContain('but not a running Patroni');
+});
+
 describe('the wait of Patroni', () => {
   const electionOf = (changes: Partial<PlanInput>): PlanStep | undefined =>
     planOf(plannedInput({ content: { ...FULL_CONTENT, leaderKeys: 'omit' }, ...changes })).steps.find(

@@ -116,6 +116,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly givenToken: string | undefined;
   /** The IDs of {@link cluster} are placeholders: those of several members depend on a file that the plan has yet to save. */
   readonly areIdsUnknown?: boolean;
+  /** The new raft log starts above every login token. */
+  readonly rejectsOldTokens?: boolean;
   readonly minorReason: string;
   /** The builder for this host. Other hosts may use a different builder, with the same result. */
   readonly builder: BuilderChoice;

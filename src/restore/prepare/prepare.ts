@@ -17,6 +17,7 @@ import { checkDraft, type CheckedDraft } from './checks.ts';
 import { chooseMembers } from './choose-members.ts';
 import { draftRestore, identityOf, type RestoreChoices, type RestoreDraft } from './draft.ts';
 import { searchLeases } from './leases.ts';
+import { type PlannedBuild, rejectsOldTokens } from './old-tokens.ts';
 import { type OpenedSource, openSource } from './open-source.ts';
 import { isPlan } from './purpose.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
@@ -51,6 +52,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
         ...checked,
         request: draft.request,
         givenToken: draft.options.token,
+        rejectsOldTokens: makesBump(draft) && rejectsOldTokens(plannedBuildOf(draft), checked.known),
         platform: draft.locations.platform,
         clusterIds: draft.clusterIds,
         replacement: members.replacement,
@@ -179,6 +181,16 @@ function changedFlagsOf(given: RestoreOptions, { content: { bump }, attempt, tok
     ...(attempt === given.attempt ? [] : ['--attempt', String(attempt)]),
     ...(token === undefined || token === given.token ? [] : ['--initial-cluster-token', token]),
   ];
+}
+
+function plannedBuildOf({ options, opened, request }: RestoreDraft): PlannedBuild {
+  return {
+    cluster: request.cluster,
+    bump: request.content.bump,
+    revision: revisionReached({ ...opened, request }),
+    auth: opened.summary?.auth,
+    isTokenGiven: options.token !== undefined && options.isTokenGenerated !== true,
+  };
 }
 
 /** The procedure of RKE2 and k3s makes none. */

@@ -75,6 +75,8 @@ export interface PreparedRestore {
   readonly request: BuildRequest;
   /** The operator's token, or the next one if its cluster has run. The token of the cluster may have a suffix. */
   readonly givenToken: string | undefined;
+  /** Clients that log in with a password need no restart. `recover` chooses its bump later, and decides this itself. */
+  readonly rejectsOldTokens: boolean;
   readonly chosen: ChosenRecoveryPoint | undefined;
   /** The member whose data directory is the source. */
   readonly survivor: Survivor | undefined;

@@ -1,17 +1,22 @@
 // @programs etcd etcd-3.6
-/** Clients notice a restore, because the revision never goes back behind one that they have seen. */
+/** Clients notice a restore, because the new cluster starts above their revisions, and above the raft index in their login tokens. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { minorsUnderTest } from '../../../tools/programs.ts';
+import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
+import type { Member } from '../../support/etcd/member.ts';
+import { encode } from '../../support/etcd/protobuf.ts';
+import { authenticate, connect } from '../../support/etcd/rpc.ts';
 import { until } from '../../support/processes.ts';
+import { rebuild } from '../../support/restore/rebuild.ts';
 import { initialClusterOf, newSites, type Site, startRestored } from '../../support/restore/restored-cluster.ts';
 import { type CliResult, runInProcess } from '../../support/run-in-process.ts';
 import { startDaemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const BUMP = 1_000_000_000;
+const ROOT = { user: 'root', password: 'root' };
 
 interface Result {
   readonly revision: string;
@@ -45,8 +50,8 @@ function builtBy({ code, stdout }: CliResult): Result {
   return JSON.parse(stdout) as Result;
 }
 
-async function backUp(endpoint: string, store: string): Promise<string> {
-  const result = await runInProcess(['backup', '--endpoints', endpoint, '--to', store, '--json']);
+async function backUp(endpoint: string, store: string, ...flags: string[]): Promise<string> {
+  const result = await runInProcess(['backup', '--endpoints', endpoint, '--to', store, '--json', ...flags]);
   expect(result.code, result.stdout).toBe(0);
   return result.json<{ id: string }>().id;
 }
@@ -163,6 +168,73 @@ test('with a given token, the cluster ID follows the data, and a member whose cl
   const second = builtBy(await restore([later], [alone], alone, ...token));
   expect(second).toMatchObject({ token: 'runbook-2', clusterId: plan.clusterId });
   expect(second.notes).toContainEqual(expect.stringMatching(/the restore uses `.*--initial-cluster-token runbook-2`/));
+});
+
+/** Like most libraries, this client logs in again only when etcd rejects its token. */
+async function logIn(endpoint: string): Promise<string> {
+  const rpc = connect(endpoint);
+  return authenticate(rpc, ROOT.user, ROOT.password).finally(() => rpc.close());
+}
+
+/** A token above the raft index of the member gets no response. */
+async function expectRejected(token: string, { client }: Site): Promise<void> {
+  const rpc = connect(client, { token: () => Promise.resolve(token) });
+  const put = rpc.call('etcdserverpb.KV/Put', encode([1, 'key']), { timeoutMs: 30_000 }).finally(() => rpc.close());
+  await expect(put).rejects.toThrow('invalid auth token');
+}
+
+test.each(minorsUnderTest())('etcd %s rejects the login tokens of earlier clusters at once, so their clients go on', async (minor) => {
+  const { directory, store } = newDirectory();
+  writeFileSync(join(directory, 'password'), ROOT.password, { mode: 0o600 });
+  const login = ['--user', ROOT.user, '--password-file', join(directory, 'password')];
+  await using old = await startCluster({ minor, auth: true });
+  const source = [await backUp(old.endpoints[0]!, store, ...login), '--from', store, '--etcd-version', minor];
+  await old.fill({ keys: 100, valueBytes: 10 });
+  const oldToken = await logIn(old.endpoints[0]!);
+  await old.stop();
+
+  const sites = await newSites(2, directory);
+  const [m1, m2] = sites as [Site, Site];
+  const first = builtBy(await restore(source, sites, m1));
+  // The second host finds the record of the first in the store.
+  const restartOf = async (...flags: string[]) => (await restore(source, sites, m2, ...flags)).stdout.includes('logs in with a password');
+  expect([await restartOf('--plan'), await restartOf('--plan', '--no-bump'), await restartOf()]).toEqual([false, true, false]);
+  let laterToken: string;
+  {
+    await using _restored = await startRestored({ minor, sites, token: first.token, auth: ROOT, flags: ['--bcrypt-cost=4'] });
+    for (const site of sites) await expectRejected(oldToken, site);
+    await backUp(m1.client, store, ...login);
+    laterToken = await logIn(m1.client);
+  }
+
+  // The raft log of such a cluster is applied like any other, and the next one starts above it.
+  const [alone, added] = (await newSites(2, join(directory, 'second'))) as [Site, Site];
+  const survivor = ['--from-data-dir', m1.dataDir, '--etcd', program('etcd', minor), '--etcd-version', minor];
+  const second = builtBy(await restore(survivor, [alone], alone));
+  await using again = await startRestored({ minor, sites: [alone], token: second.token, auth: ROOT, flags: ['--bcrypt-cost=4'] });
+  await expectRejected(laterToken, alone);
+  await again.grow(added);
+  await expectRejected(laterToken, added);
+});
+
+test.each(minorsUnderTest())('the only member of etcd %s keeps its raft index, also that of logins alone', async (minor) => {
+  const { directory } = newDirectory();
+  await using old = await startCluster({ minor, auth: true });
+  const [member] = old.members as [Member];
+  let token = '';
+  for (let logins = 0; logins < 20; logins += 1) token = await logIn(member.endpoint);
+  const { revision } = await member.status();
+  // A token is `RANDOM.INDEX`.
+  const raftIndex = BigInt(token.split('.')[1]!);
+  await member.kill();
+
+  const sites = await newSites(1, directory);
+  const { record, database } = await rebuild({ dataDir: member.dataDir, minor, sites, content: { keepsRaftIndex: true } });
+  expect(database.logOffset + 1n).toBeGreaterThanOrEqual(raftIndex);
+  expect(database.logOffset).toBeLessThan(raftIndex + 10n);
+  expect(database.revision).toBe(revision);
+  await using _restored = await startRestored({ minor, sites, token: record.token, auth: ROOT });
+  await expectRejected(token, sites[0]!);
 });
 
 test('a database that history has filled accepts writes after a bump', async () => {

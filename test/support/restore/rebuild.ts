@@ -8,13 +8,16 @@ import { openFileSource } from '../../../src/restore/build/snapshot-source.ts';
 import { buildMembers } from '../../../src/restore/build/build.ts';
 import { deriveToken, newCluster, parseInitialCluster } from '../../../src/restore/build/identity.ts';
 import type { Builder, BuildResult, Content, RestoreContext } from '../../../src/restore/build/types.ts';
+import { openDataDirSource } from '../../../src/restore/from-member/data-dir-source.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { initialClusterOf, type Site } from './restored-cluster.ts';
 
 export const FULL_CONTENT: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'none' };
 
 export interface RebuildOptions {
-  readonly file: string;
+  readonly file?: string;
+  /** The data directory of a stopped member, in place of a file. */
+  readonly dataDir?: string;
   readonly minor: EtcdMinor;
   /** All members of the new cluster. */
   readonly sites: readonly Site[];
@@ -27,6 +30,7 @@ export interface RebuildOptions {
 
 export async function rebuild({
   file,
+  dataDir,
   minor,
   sites,
   make = sites,
@@ -39,7 +43,13 @@ export async function rebuild({
   // No other part of the configuration is used.
   const config = { stateDir: tmpdir() } as Config;
   const content = { ...FULL_CONTENT, ...overrides };
-  const source = await openFileSource(file, undefined, { ...context, config });
+  const source =
+    dataDir === undefined
+      ? await openFileSource(file!, undefined, { ...context, config })
+      : await openDataDirSource(
+          { path: dataDir, walDir: undefined, onto: undefined, etcd: program('etcd', minor), directory: tmpdir(), planned: false },
+          { ...context, config },
+        );
   try {
     const initialCluster = parseInitialCluster(initialClusterOf(sites));
     return await buildMembers(

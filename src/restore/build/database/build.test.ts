@@ -31,10 +31,11 @@ interface Extra {
   readonly alarm?: readonly Buffer[];
   readonly cluster?: Readonly<Record<string, string>>;
   readonly bigEndian?: boolean;
+  readonly auth?: boolean;
 }
 
 /** Returns a snapshot of the history, with its trailer. */
-function snapshot({ meta = {}, alarm = [], cluster = {}, bigEndian = false }: Extra = {}): Buffer {
+function snapshot({ meta = {}, alarm = [], cluster = {}, bigEndian = false, auth = true }: Extra = {}): Buffer {
   const mark = encodeRevision({ main: history.compactRevision, sub: 0n, tombstone: false });
   const { bytes } = boltFile(
     {
@@ -43,7 +44,7 @@ function snapshot({ meta = {}, alarm = [], cluster = {}, bigEndian = false }: Ex
       members: [['8e9e05c52164694d', '{"id":10276657743932975437,"peerURLs":["http://old:2380"],"name":"old"}']],
       members_removed: [['abc', 'removed']],
       alarm: alarm.map((key) => [key, ''] as const),
-      auth: [['authEnabled', Buffer.from([1])]],
+      auth: [['authEnabled', Buffer.from([Number(auth)])]],
       cluster: Object.entries(cluster),
       lease: [],
     },
@@ -157,6 +158,26 @@ describe('a built database', () => {
     expect(built.keyCount).toBe(stateAt(history.changes, history.revision).size);
     expect(await (await db.bucket('cluster'))!.get(Buffer.from('downgrade'))).toBeUndefined();
     expect((await (await db.bucket('auth'))!.get(Buffer.from('authEnabled')))!).toEqual(Buffer.from([1]));
+  });
+
+  test.each<[string, boolean, Partial<Content>, bigint]>([
+    ['without authentication starts its raft log again', false, { bump: 'auto' }, 3n],
+    ['without a bump starts its raft log again', true, { bump: 'none' }, 3n],
+    ['with authentication starts its raft log above the old one', true, { bump: 'auto' }, 1_000_000_000_003n],
+    ['that is rewritten does so too', true, { bump: { by: 2_000_000_000n }, defragmented: true }, 2_000_000_000_003n],
+    ['can keep its raft index', true, { keepsRaftIndex: true }, 700n],
+  ])('%s', async (_, auth, changes, index) => {
+    const file = snapshot({ auth, meta: { consistent_index: Buffer.from('00000000000002bc', 'hex') } });
+    const { built, bytes } = await build(file, { content: { ...FULL_CONTENT, ...changes } });
+    expect([(await readHead(await openBolt(inMemory(bytes)))).consistentIndex, built.logOffset]).toEqual([index, index - 3n]);
+  });
+
+  test.each([true, false])('gives the other pods of a StatefulSet the same raft log (authentication: %s)', async (auth) => {
+    const first = await build(snapshot({ auth }), { content: { ...FULL_CONTENT, bump: 'auto' } });
+    const received = Buffer.concat([first.bytes, createHash('sha256').update(first.bytes).digest()]);
+    const other = await build(received, { content: { ...FULL_CONTENT, keepsRaftIndex: true } });
+    expect(other.built.logOffset).toBe(first.built.logOffset);
+    expect(await metaOf(other.bytes)).toEqual(await metaOf(first.bytes));
   });
 
   test('for etcd 3.4 has no term and no confState', async () => {

@@ -19,7 +19,7 @@ import type { Scratch, ScratchFile } from '../../../mvcc/scratch.ts';
 import { release } from '../../../store/release-buffer.ts';
 import { command } from '../../../util/quote.ts';
 import type { BuiltDatabase, Content, DatabaseRequest, RestoreContext } from '../types.ts';
-import { clusterEdits, requireStartable } from './cluster.ts';
+import { clusterEdits, readLogOffset, requireStartable } from './cluster.ts';
 import { createDatabaseFile, type DatabaseFile, HOST_ORDER } from './file.ts';
 import { computeStats, type DatabaseStats, scanDatabaseFile } from './measure.ts';
 import { type CopiedRecords, copyRecords, excludesKeys, findOrphans, select } from './records.ts';
@@ -64,7 +64,8 @@ async function copy(request: DatabaseRequest, file: DatabaseFile, context: Resto
     const bumped = bumpedRevision(head.revision, content, kubernetes);
     const stats = await computeStats(scanned, bumped, signal);
     progress({ step: 'build', message: `writing the members into ${request.path}` });
-    const edits = await clusterEdits(db, { cluster, minor, compacted: bumped }, signal);
+    const logOffset = await readLogOffset(db, { ...head, bumped }, request, signal);
+    const edits = await clusterEdits(db, { cluster, minor, compacted: bumped, logOffset }, signal);
     const { bytes } = await editBuckets(file.access(read.databaseBytes), edits, file, signal);
     await file.truncate(bytes);
     return {
@@ -72,6 +73,7 @@ async function copy(request: DatabaseRequest, file: DatabaseFile, context: Resto
       source: read,
       bytes,
       raisedFrom: bumped === undefined ? undefined : head.revision,
+      logOffset,
       droppedAlarms: head.alarms.length,
       orphanedLeases: 0,
       builder: 'native',
@@ -136,6 +138,7 @@ async function build(
   const writer = createBoltWriter(file, { pageSize: db.meta.pageSize, order: HOST_ORDER, signal });
   let bytes: number;
   let bumped: bigint | undefined;
+  let logOffset: bigint;
   let copied: CopiedRecords;
   try {
     const onRecords = (count: number): void => {
@@ -148,7 +151,8 @@ async function build(
     bumped = bumpedRevision(selection.revision, content, copied.kubernetes);
     // Without history, the restored revision is the oldest one that clients can read.
     const compacted = bumped ?? (selection.live ? selection.revision : undefined);
-    const edits = await clusterEdits(db, { cluster, minor, compacted }, signal);
+    logOffset = await readLogOffset(db, { ...head, bumped }, request, signal);
+    const edits = await clusterEdits(db, { cluster, minor, compacted, logOffset }, signal);
     for (const { name, entries } of edits) await writer.smallBucket(name, entries);
     const done = new Set(['key', ...edits.map(({ name }) => name)]);
     const addedLeases = new Map(Array.from(orphans?.leases ?? [], (id) => [id, 0n]));
@@ -184,6 +188,7 @@ async function build(
     source: verified.read,
     bytes,
     raisedFrom: bumped === undefined ? undefined : selection.revision,
+    logOffset,
     droppedAlarms: head.alarms.length,
     orphanedLeases: orphans?.keys ?? 0,
     leftOutKeys: copied.leftOutKeys,

@@ -8,10 +8,13 @@
 import type { Bolt } from '../../../boltdb/bolt.ts';
 import type { NewEntry } from '../../../boltdb/write/pages.ts';
 import { refused } from '../../../errors.ts';
+import { isAuthEnabled } from '../../../mvcc/auth.ts';
 import { notEtcd } from '../../../mvcc/errors.ts';
 import type { Head } from '../../../mvcc/head.ts';
+import { logOffsetAt } from '../../../mvcc/raft-index.ts';
 import { encodeRevision } from '../../../mvcc/revision.ts';
 import { requireKnownSchema } from '../../../mvcc/schema.ts';
+import { maxOf } from '../../../util/values.ts';
 import { memberJson } from '../directory/encoding.ts';
 import type { DatabaseRequest, EtcdMinor, NewCluster, RestoreSource } from '../types.ts';
 
@@ -20,6 +23,8 @@ export interface ClusterChange {
   readonly minor: EtcdMinor;
   /** Mark everything up to this revision as compacted, and continue from it; undefined changes nothing. */
   readonly compacted: bigint | undefined;
+  /** The raft index after which the new log starts. */
+  readonly logOffset: bigint;
 }
 
 export interface SmallBucket {
@@ -32,6 +37,22 @@ const MAX_BUCKET_BYTES = 2 ** 20;
 export async function clusterEdits(db: Bolt, change: ClusterChange, signal?: AbortSignal): Promise<SmallBucket[]> {
   const meta = metaEntries(await readBucketEntries(db, 'meta', signal), change);
   return [...(await membershipEdits(db, change.cluster, signal)), { name: 'meta', entries: meta }];
+}
+
+/**
+ * Returns the raft index after which the new log starts. Every host computes the same one.
+ * `bumped` is undefined if the revision stays unchanged.
+ */
+export async function readLogOffset(
+  db: Bolt,
+  { consistentIndex = 0n, bumped }: Pick<Head, 'consistentIndex'> & { readonly bumped: bigint | undefined },
+  { source, cluster, content }: Pick<DatabaseRequest, 'source' | 'cluster' | 'content'>,
+  signal?: AbortSignal,
+): Promise<bigint> {
+  if (bumped !== undefined) return (await isAuthEnabled(db, signal)) ? logOffsetAt(bumped) : 0n;
+  if (content.keepsRaftIndex !== true) return 0n;
+  const lastIndex = maxOf(consistentIndex, source.raftIndex ?? 0n);
+  return maxOf(lastIndex - BigInt(cluster.members.length), 0n);
 }
 
 export async function membershipEdits(db: Bolt, cluster: NewCluster, signal?: AbortSignal): Promise<SmallBucket[]> {
@@ -59,9 +80,9 @@ function memberEntries({ members }: NewCluster): NewEntry[] {
  * Early releases of 3.6 also need `confState`, or they raise the storage version only after the next raft snapshot.
  * etcdutl leaves the old members in `confState`; nothing but this check reads them.
  */
-function metaEntries(old: readonly NewEntry[], { cluster, minor, compacted }: ClusterChange): NewEntry[] {
+function metaEntries(old: readonly NewEntry[], { cluster, minor, compacted, logOffset }: ClusterChange): NewEntry[] {
   const meta = new Map(old.map(({ key, value }) => [key.toString('latin1'), value]));
-  meta.set('consistent_index', bigEndian(BigInt(cluster.members.length)));
+  meta.set('consistent_index', bigEndian(logOffset + BigInt(cluster.members.length)));
   if (minor === '3.4') {
     meta.delete('term');
     meta.delete('confState');

@@ -40,16 +40,18 @@ const TERM = 1;
 
 /**
  * @param hasSnapshot false for a member of an empty cluster, which has no database yet and applies the entries
+ * @param logOffset the index after which the log starts
  * @returns the records of the only WAL file, without the zeros after them
  */
 export function encodeWal(
   member: Pick<NewMember, 'id'>,
   cluster: Pick<NewCluster, 'clusterId' | 'members'>,
   minor: EtcdMinor,
-  { hasSnapshot = true } = {},
+  { hasSnapshot = true, logOffset = 0n } = {},
 ): Buffer {
   const { confStateInWal, unsetFields } = FORMS[minor];
   const { members } = cluster;
+  const last = positionOf(cluster, logOffset).index;
   const frames: Buffer[] = [];
   const encode = recordEncoder();
   const append = (type: number, data?: Buffer): void => void frames.push(encode(type, data));
@@ -57,7 +59,9 @@ export function encodeWal(
   append(CRC);
   append(METADATA, Buffer.concat([numberField(1, member.id), numberField(2, cluster.clusterId)]));
   append(SNAPSHOT, Buffer.concat([numberField(1, 0), numberField(2, 0)]));
-  members.forEach((each, index) => {
+  // With an offset, the log has no entries. It then looks like that of a member which has received a snapshot.
+  const added = logOffset === 0n ? members : [];
+  added.forEach((each, index) => {
     const change = Buffer.concat([
       ...(unsetFields ? [numberField(1, 0)] : []),
       numberField(2, ADD_NODE),
@@ -71,10 +75,10 @@ export function encodeWal(
   });
   // A member that joins gets everything from the leader.
   if (members.length === 0) return Buffer.concat(frames);
-  append(HARD_STATE, Buffer.concat([numberField(1, TERM), numberField(2, members[0]?.id ?? 0n), numberField(3, members.length)]));
+  append(HARD_STATE, Buffer.concat([numberField(1, TERM), numberField(2, members[0]?.id ?? 0n), numberField(3, last)]));
   if (!hasSnapshot) return Buffer.concat(frames);
   const confState = confStateInWal ? [bytesField(3, encodeConfState(cluster, minor))] : [];
-  append(SNAPSHOT, Buffer.concat([numberField(1, members.length), numberField(2, TERM), ...confState]));
+  append(SNAPSHOT, Buffer.concat([numberField(1, last), numberField(2, TERM), ...confState]));
   return Buffer.concat(frames);
 }
 
@@ -129,9 +133,9 @@ export function encodeSnap(cluster: NewCluster, minor: EtcdMinor, { index, term 
   return Buffer.concat([numberField(1, updateCrc32c(0, snapshot)), bytesField(2, snapshot)]);
 }
 
-/** A restored log starts with one entry for each member. */
-function positionOf({ members }: NewCluster): LogPosition {
-  return { index: BigInt(members.length), term: 1n };
+/** A restored log counts one entry for each member. */
+export function positionOf({ members }: Pick<NewCluster, 'members'>, logOffset = 0n): LogPosition {
+  return { index: logOffset + BigInt(members.length), term: 1n };
 }
 
 /** Omits the statistics and the event history: for missing fields, etcd keeps the values of an empty store. */

@@ -18,7 +18,7 @@ import { crashPoint } from '../../../util/runtime/crash-points.ts';
 import type { EtcdMinor, NewCluster } from '../types.ts';
 import { syncTree, writeNew } from './durable.ts';
 import { BLOCKER, type Directory, STAGING, stagingName, type TargetLocation } from './location.ts';
-import { encodeSnap, encodeWal, snapFileName, WAL_FILE_BYTES, WAL_FILE_NAME } from './raft-files.ts';
+import { encodeSnap, encodeWal, positionOf, snapFileName, WAL_FILE_BYTES, WAL_FILE_NAME } from './raft-files.ts';
 
 // The hidden directories in which one member is built. Each is on the same file system as its final directory.
 
@@ -86,12 +86,13 @@ async function createStaging({ buildDirectory, path }: Directory, writer: string
   }
 }
 
-export async function writeLogs({ location, data, wal }: Staging, cluster: NewCluster, minor: EtcdMinor): Promise<void> {
+export async function writeLogs({ location, data, wal }: Staging, cluster: NewCluster, minor: EtcdMinor, logOffset: bigint): Promise<void> {
   const member = cluster.members.find(({ name }) => name === location.target.member)!; // build.ts has checked the names
   const walFile = wal?.file ?? join(data, location.walInside, WAL_FILE_NAME);
   await mkdir(dirname(walFile), { recursive: true, mode: 0o700 });
-  await writeNew(walFile, encodeWal(member, cluster, minor), WAL_FILE_BYTES);
-  await writeNew(join(data, 'member', 'snap', snapFileName(cluster)), encodeSnap(cluster, minor));
+  await writeNew(walFile, encodeWal(member, cluster, minor, { logOffset }), WAL_FILE_BYTES);
+  const position = positionOf(cluster, logOffset);
+  await writeNew(join(data, 'member', 'snap', snapFileName(cluster, position)), encodeSnap(cluster, minor, position));
 }
 
 export async function syncStaging({ directory, wal }: Staging): Promise<void> {

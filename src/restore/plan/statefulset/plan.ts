@@ -9,7 +9,7 @@ import { plural } from '../../../util/words.ts';
 import { command } from '../../../util/quote.ts';
 import { and, described, enclosed, loop, pipe } from '../../../util/script.ts';
 import { memberPlans } from '../members.ts';
-import { RESTART_CLIENTS, restartCaches } from '../clients.ts';
+import { LOGINS_AFTER_ROLLBACK_NOTE, RESTART_CLIENTS, restartCaches } from '../clients.ts';
 import { OPTIONAL_BACKUP_NOTE, step } from '../step.ts';
 import type { PlanInput, PlanParts, PlanStep } from '../types.ts';
 import { argoOf, fluxOf, gitOpsOf } from './gitops.ts';
@@ -155,6 +155,7 @@ function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[]): PlanStep[
           'the Job of a volume that had no data fails: replace its member afterwards. When each volume that had data is "rolled back" or "already back", start the pods. Then repeat the steps between the check and this one:',
           ...startPods,
         ].join('\n'),
+        ...(input.rejectsOldTokens === true ? [LOGINS_AFTER_ROLLBACK_NOTE] : []),
       ],
     }),
     step({
