@@ -183,9 +183,17 @@ describe.each([
     expect(await readRowsOfLeader()).toBe('0');
   });
 
-  test('with a password, Patroni leads again after the restart that the restore prints', async () => {
+  test('with a password, Patroni leads again without a restart', async () => {
     await loseEtcd({ logsIn: true });
     const deletion = await restore(...login);
+    for (const node of [standby, primary]) await connect(node);
+    await endWait(`${deletion} --password secret`);
+    expect(await readRowsOfLeader()).toBe(ROWS);
+  });
+
+  test('with a password and no bump, Patroni leads again after the restart that the restore prints', async () => {
+    await loseEtcd({ logsIn: true });
+    const deletion = await restore('--no-bump', ...login);
     for (const node of [standby, primary]) {
       await node.kill();
       await connect(node);
