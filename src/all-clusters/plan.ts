@@ -38,12 +38,7 @@ const FLAGS_OF_ONE_CLUSTER: ReadonlySet<string> = new Set(['--endpoints', '--enc
  */
 export function planClusters(loaded: LoadedConfig, coverage: Coverage, flags: Iterable<string>): PlannedCluster[] {
   const { clusters } = loaded.config;
-  const misplaced = [...flags].find((flag) => needsOneCluster(flag, coverage));
-  if (misplaced !== undefined)
-    throw usageError(
-      `${misplaced} applies to one cluster, but the configuration has several clusters: ${Object.keys(clusters).join(', ')}`,
-      'choose one with --cluster',
-    );
+  refuseFlagsOfOneCluster(flags, coverage, `the configuration has several clusters: ${Object.keys(clusters).join(', ')}`);
   const planned = Object.values(clusters).map((cluster) => ({ name: cluster.name, notRun: reasonToSkip(cluster, coverage, loaded) }));
   if (planned.some(({ notRun }) => notRun === undefined)) return planned;
   const reasons = new Set(planned.map(({ notRun }) => notRun));
@@ -51,6 +46,20 @@ export function planClusters(loaded: LoadedConfig, coverage: Coverage, flags: It
     `every cluster would be skipped: ${[...reasons].join(', or ')}`,
     'choose one with --cluster; `etcd-warden config print` shows their settings',
   );
+}
+
+/**
+ * Like {@link planClusters}, for the names in the stores of a command without a configuration file.
+ * @throws WardenError `usage` for flags that need `--cluster`
+ */
+export function planNames(names: readonly string[], coverage: Coverage, flags: Iterable<string>): PlannedCluster[] {
+  refuseFlagsOfOneCluster(flags, coverage, `there are backups of several clusters: ${names.join(', ')}`);
+  return names.map((name) => ({ name, notRun: undefined }));
+}
+
+function refuseFlagsOfOneCluster(flags: Iterable<string>, coverage: Coverage, several: string): void {
+  const misplaced = [...flags].find((flag) => needsOneCluster(flag, coverage));
+  if (misplaced !== undefined) throw usageError(`${misplaced} applies to one cluster, but ${several}`, 'choose one with --cluster');
 }
 
 /** An operator accepts a risk after looking at one cluster, so no acceptance applies to all. */

@@ -23,6 +23,16 @@ import { type ScanOptions, scanStore, type StoreScan } from './scan.ts';
 import { effectiveTrustOf, settingsOf, signedObjects, trustedScans, trustForListingOf } from './signing.ts';
 import type { Backup, Catalog, Trust } from './types.ts';
 
+/** The stores have several cluster names, and nothing has selected one. */
+export class SeveralNames extends WardenError {
+  readonly names: readonly string[];
+
+  constructor(names: readonly string[]) {
+    super('usage', `there are backups of several clusters: ${names.join(', ')}`, { hint: 'choose one with --cluster' });
+    this.names = names;
+  }
+}
+
 /**
  * Returns the cluster that the user specified, or else the only cluster in the configuration or in the stores.
  * @param named the value of `--cluster`
@@ -39,8 +49,9 @@ export async function resolveClusterToRead(
   const found = configured.length > 0 ? configured : await listClusterNames(stores, signal);
   const [only, ...others] = found;
   if (only === undefined) throw noBackups(stores);
-  if (others.length > 0) throw usageError(`there are backups of several clusters: ${found.join(', ')}`, 'choose one with --cluster');
-  return only;
+  if (others.length === 0) return only;
+  if (configured.length === 0) throw new SeveralNames(found);
+  throw usageError(`the configuration has several clusters: ${found.join(', ')}`, 'choose one with --cluster');
 }
 
 /** A missing directory is not a store error, because the first backup creates it. */
@@ -122,6 +133,19 @@ export async function loadCatalog(
   const catalog = await readTrustedCatalog(stores, cluster, context, options);
   requireReachableStore(stores, catalog);
   return catalog;
+}
+
+/**
+ * Lists the backups under a name that the command does not work on. A file has no settings for it.
+ * @param trust that of the command's own catalog if a backup may be used, or undefined if it only must not get lost
+ */
+export function readOtherCatalog(
+  stores: readonly Store[],
+  name: string,
+  trust: Trust | undefined,
+  { config, signal }: Pick<JobContext, 'config' | 'signal'>,
+): Promise<Catalog> {
+  return readCatalog(stores, name, { signal, trust, cache: catalogCache(config, MIN_CACHED_OBJECTS), reread: ['latest'] });
 }
 
 export function unlistedText({ store, error }: Catalog['unreachable'][number]): string {

@@ -141,7 +141,13 @@ export async function chooseCluster(
   if (view === undefined && clusterId === undefined) return undefined;
   const names = loaded.selected.from.length > 0 ? loaded.selected.from : settings.backup.stores;
   return withStores(loaded.config, names, context.logger, async (stores) => {
-    const cluster = stores.length === 0 ? settings.name : await resolveCluster(invocation, stores).catch(() => settings.name);
+    const cluster =
+      stores.length === 0
+        ? settings.name
+        : await resolveCluster(invocation, stores).then(
+            ({ cluster: name }) => name,
+            () => settings.name,
+          );
     const request = { settings, access, view, stores, cluster, clusterId, reason };
     const choice = await planChoice(request, context);
     if (choice === undefined) return undefined;

@@ -58,6 +58,8 @@ export interface CommandDefinition<Own extends Flags = Flags> {
    * undefined if it needs its cluster.
    */
   allClusters?(args: readonly string[], options: ParsedFlags<Own>): Coverage | undefined;
+  /** Set if this invocation works on a member of this host. Without `--cluster`, it then takes that member's cluster. */
+  hostMember?(args: readonly string[], options: ParsedFlags<Own>): Readonly<Record<'name' | 'dataDir', string | undefined>> | undefined;
   run(invocation: Invocation<Own>): Promise<CommandResult>;
   /** Whether this invocation gets an empty configuration, so that an invalid one does not matter. */
   ignoresConfig?(args: readonly string[], options: ParsedFlags<Own>): boolean;
@@ -99,7 +101,7 @@ interface InvocationWith<Options> {
   readonly json: boolean;
   readonly commands?: readonly CommandEntry[];
   /** The command that runs, for a message that repeats it. */
-  readonly definition?: Pick<NamedCommand, 'name' | 'options'>;
+  readonly definition?: Pick<NamedCommand, 'name' | 'options' | 'allClusters' | 'hostMember'>;
   readonly inPod?: boolean;
   /** Prompts for confirmation. Undefined without a terminal. */
   readonly prompt: ((question: string) => Promise<boolean>) | undefined;

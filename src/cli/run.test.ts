@@ -459,14 +459,14 @@ describe('commands that read backups', () => {
     expect(json().error).toMatchObject({ code: 'usage', message: expect.stringContaining('is not a valid restore record') as string });
   });
 
-  test('without --cluster, reads the only cluster in the store, or lists the names', async () => {
+  test('without --cluster, reads the only cluster in the store, or asks for a name', async () => {
     const one = seeded((store) => void seedBackup(store, { time: at(1) }));
     expect((await call(['list', '--from', one, '--json'])).json()['cluster']).toBe('prod');
     const both = seeded((store) => {
       seedBackup(store, { time: at(1) });
       seedBackup(store, { time: at(1), cluster: 'test' });
     });
-    const { code, errLines } = await call(['list', '--from', both]);
+    const { code, errLines } = await call(['show', 'latest', '--from', both]);
     expect({ code, errLines }).toEqual({
       code: 2,
       errLines: ['error: there are backups of several clusters: prod, test\nhint: choose one with --cluster'],

@@ -1,4 +1,5 @@
 /** Selects the clusters, stores and backups that a command uses. */
+import type { LatestGuard } from '../backup/series/latest.ts';
 import { settingsOf } from '../catalog/signing.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { hostFileNoteOf } from '../config/load/default-file.ts';
@@ -7,13 +8,15 @@ import { withFailedListing } from '../store/failed-listing.ts';
 import { count } from '../util/words.ts';
 import { closest, didYouMean } from '../util/suggestions.ts';
 import type { ClusterConfig } from '../config/types.ts';
-import { usageError } from '../errors.ts';
+import { usageError, WardenError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
 import { withRecentListing } from '../store/read/recent-listing.ts';
 import { connectEarly, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
+import { backupArgumentsOf } from './backup-arguments.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import type { ACCEPT_UNSIGNED, FROM_STORE } from './flags.ts';
+import { nameCoverageOf } from './lifecycle/name-coverage.ts';
 import { printNote } from './output/terminal.ts';
 
 /** Returns the cluster for a command that connects to etcd. */
@@ -45,6 +48,8 @@ export interface BackupSource {
   readonly stores: readonly Store[];
   readonly cluster: string;
   readonly settings: ClusterConfig | undefined;
+  /** `--cluster` has selected the name, or the stores have no other. Otherwise, `latest` must consider the other names. */
+  readonly isNameSettled: boolean;
 }
 
 export async function withBackups(
@@ -58,8 +63,13 @@ export async function withBackups(
     const stores = reusesListing ? opened.map(withRecentListing) : opened;
     const stopConnecting = connectEarly(stores, context.signal);
     try {
-      const cluster = await resolveCluster(invocation, stores);
-      return await work({ stores, cluster, settings: clusterSettings(loaded, cluster) });
+      const resolved = await resolveCluster(invocation, stores);
+      const source = { ...resolved, stores, settings: clusterSettings(loaded, resolved.cluster) };
+      return await work(source).catch(async (error: unknown) => {
+        const [id = ''] = backupArgumentsOf(invocation);
+        const mayBeElsewhere = error instanceof WardenError && error.code === 'nothing-found' && isIdPrefix(id) && !source.isNameSettled;
+        throw mayBeElsewhere ? await (await import('./names.ts')).withOtherNameHint(invocation, source, error) : error;
+      });
     } finally {
       stopConnecting();
     }
@@ -77,13 +87,22 @@ export interface CatalogOptions {
   readonly notesUnreachable?: boolean;
   /** See {@link withRecentListing} for the commands that may set this. */
   readonly reusesListing?: boolean;
+  /** What happens if another name has a newer backup than the argument `latest`. With `caller`, see {@link latestGuardFor}. Default: `note`. */
+  readonly onNewerName?: 'note' | 'refuse' | 'caller';
 }
 
 /** Like {@link withBackups}, but also loads the catalog. */
 export async function withCatalog(
   invocation: Invocation,
   work: (backupSource: BackupSource & { readonly catalog: Catalog }) => Promise<CommandResult>,
-  { quick = false, signed = false, hidden = signed, notesUnreachable = false, reusesListing = false }: CatalogOptions = {},
+  {
+    quick = false,
+    signed = false,
+    hidden = signed,
+    notesUnreachable = false,
+    reusesListing = false,
+    onNewerName = 'note',
+  }: CatalogOptions = {},
 ): Promise<CommandResult> {
   async function loadAndWork(backupSource: BackupSource): Promise<CommandResult> {
     const { loadCatalog, SLOW_STORE_TIMEOUT_MS, unlistedText } = await import('../catalog/load.ts');
@@ -101,9 +120,34 @@ export async function withCatalog(
     if (catalog.backups.length === 0) await (await import('./hidden-backups.ts')).noteForeignSnapshots(invocation, stores);
     const manifests = catalog.backups.map(({ manifest }) => manifest);
     const settings = (await invocation.loaded.settingsForBackups?.(cluster, manifests, invocation.context.signal)) ?? backupSource.settings;
-    return work({ ...backupSource, settings, catalog });
+    const source = { ...backupSource, settings, catalog };
+    if (onNewerName !== 'caller' && readsLatest(invocation)) await checkOtherNames(invocation, source, onNewerName);
+    return work(source);
   }
   return withBackups(invocation, loadAndWork, { reusesListing });
+}
+
+/** With a time or a revision, `latest` is only a placeholder. */
+function readsLatest(invocation: Invocation): boolean {
+  const { at = 'now', revision } = invocation.options as { readonly at?: unknown; readonly revision?: unknown };
+  const namesPoint = revision !== undefined || String(at).trim().toLowerCase() !== 'now';
+  return !namesPoint && backupArgumentsOf(invocation).includes('latest');
+}
+
+type ReadSource = Pick<BackupSource, 'stores' | 'isNameSettled'> & { readonly catalog: Catalog };
+
+/** @throws WardenError `refused` if the same etcd has a newer backup under another name, and the policy says so */
+export async function checkOtherNames(invocation: Invocation, source: ReadSource, policy: 'note' | 'refuse'): Promise<void> {
+  if (!source.isNameSettled) await (await import('./names.ts')).checkLatest(invocation, source, policy);
+}
+
+/** For a restore or a recovery, which knows only later how far its data reaches. */
+export async function latestGuardFor(
+  invocation: Invocation,
+  source: ReadSource,
+  rerun?: (...source: string[]) => string,
+): Promise<LatestGuard | undefined> {
+  return source.isNameSettled ? undefined : (await import('./names.ts')).latestGuardOf(invocation, source, rerun);
 }
 
 /** Nothing on the command line shows why these backups do not count. */
@@ -170,13 +214,27 @@ export function storesNamed(invocation: Pick<Invocation<[typeof FROM_STORE]>, 'o
 }
 
 /** Determines the cluster whose backups are read. */
-export async function resolveCluster(invocation: Invocation, stores: readonly Store[]): Promise<string> {
-  const { loaded, context } = invocation;
-  const { resolveClusterToRead } = await import('../catalog/load.ts');
-  return resolveClusterToRead(loaded.config, loaded.selected.cluster, stores, context.signal).catch(async (error: unknown) => {
+export async function resolveCluster(
+  invocation: Invocation,
+  stores: readonly Store[],
+): Promise<Pick<BackupSource, 'cluster' | 'isNameSettled'>> {
+  const { loaded, context, definition } = invocation;
+  const { config, selected } = loaded;
+  const { resolveClusterToRead, SeveralNames } = await import('../catalog/load.ts');
+  try {
+    const cluster = await resolveClusterToRead(config, selected.cluster, stores, context.signal);
+    const isGiven = selected.cluster !== undefined && selected.isInferred !== true;
+    return { cluster, isNameSettled: isGiven || config.file === undefined };
+  } catch (error) {
+    if (error instanceof SeveralNames) {
+      const coversAllNames =
+        definition !== undefined && nameCoverageOf(definition, invocation.arguments, { ...invocation.options }) !== undefined;
+      const cluster = coversAllNames ? undefined : await (await import('./names.ts')).inferName(invocation, stores, error.names);
+      if (cluster !== undefined) return { cluster, isNameSettled: false };
+    }
     const { withHiddenHint, withForeignHint } = await import('./hidden-backups.ts');
     throw await withHiddenHint(await withForeignHint(error, invocation, stores), invocation, stores);
-  });
+  }
 }
 
 /** Returns a hint for a cluster name that has no backups in the stores. */

@@ -32,6 +32,8 @@ export interface CommandTraits {
   readonly takesEndpointsWithFile?: true;
   /** `--cluster` may name a watched cluster below a prefix, as `PREFIX/NAME`. */
   readonly takesClusterPrefix?: true;
+  /** It removes backups or decides about a series, so it never infers one of several names in the stores. */
+  readonly needsGivenName?: true;
   /** The files and secrets of all sections must exist, also those of the daemon. */
   readonly checksWholeConfig?: true;
   readonly requestsEtcd?: (call: Call) => boolean;
@@ -72,12 +74,12 @@ const TRAITS = {
   verify: { ...STORES_ONLY, tasks: ['decrypt', 'encrypt'], signsRecords: true, takesClusterPrefix: true },
   drill: { ...STORES_ONLY, tasks: ['decrypt'], signsRecords: true, takesClusterPrefix: true },
   report: { ...STORES_ONLY, takesClusterPrefix: true },
-  prune: { etcd: 'consulted', stores: 'from', tasks: ['retain'] },
+  prune: { etcd: 'consulted', stores: 'from', tasks: ['retain'], needsGivenName: true },
   copy: { etcd: 'on-request', stores: 'from-and-to', tasks: ['retain', 'encrypt'] },
-  delete: { ...STORES_ONLY, tasks: ['retain'], takesClusterPrefix: true },
+  delete: { ...STORES_ONLY, tasks: ['retain'], takesClusterPrefix: true, needsGivenName: true },
   hold: { ...STORES_ONLY, signsRecords: true, takesClusterPrefix: true },
   release: { ...STORES_ONLY, signsRecords: true, takesClusterPrefix: true },
-  sign: { ...STORES_ONLY, signsRecords: true },
+  sign: { ...STORES_ONLY, signsRecords: true, needsGivenName: true },
   dismiss: { ...STORES_ONLY, signsRecords: true },
   'accept-store': { ...STORES_ONLY, checksWholeConfig: true },
   'accept-cluster': {
@@ -85,6 +87,7 @@ const TRAITS = {
     stores: 'from',
     signsRecords: true,
     takesClusterPrefix: true,
+    needsGivenName: true,
     // Without these flags, an acceptance is often for another cluster than the one at the current endpoints.
     requestsEtcd: (call) => hasAny(call, '--cluster-id', '--voters', '--reason'),
   },

@@ -9,7 +9,7 @@ import { startsAboveOldLogs } from '../mvcc/raft-index.ts';
 import { hasPrefixes } from '../restore/build/database/records.ts';
 import { bumpAbove, refuseEndOfHistory } from '../restore/prepare/bump.ts';
 import { isWithin } from '../util/mounts.ts';
-import { checkDisk, isUnreadable, rankData, refuseOlderThanSalvage } from '../restore/candidates/choose.ts';
+import { checkDisk, isUnreadable, rankData, refuseOlderThanOtherName, refuseOlderThanSalvage } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
 import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
 import { chooseBackup } from '../restore/choose-backup.ts';
@@ -129,6 +129,7 @@ async function openNewest(situation: Situation, request: SourceRequest, context:
   for (const { candidate, source, label } of attemptsOf(ranked, situation, request.applier)) {
     refuseNewerElsewhere(candidate, situation);
     refuseOlderThanSalvage(salvageable, candidate);
+    const underOtherNames = await refuseOlderThanOtherName(candidate, context.inputs);
     if (catalog !== undefined && candidate.kind !== 'disk')
       requireSignedMarks(catalog, { id: candidate.name, revision: candidate.revision });
     try {
@@ -136,7 +137,7 @@ async function openNewest(situation: Situation, request: SourceRequest, context:
       const reached = revisionReached(opened.prepared);
       const isBehind = candidate.kind === 'disk' && areStoresAhead(reached, ranked, situation);
       const refusal = findIntactPeer(opened.prepared, ranked, situation);
-      if (refusal === undefined && !isBehind) return { ...opened, ranked, skipped };
+      if (refusal === undefined && !isBehind) return { ...opened, ranked, skipped: [...skipped, ...underOtherNames] };
       await opened.prepared.close();
       if (refusal !== undefined) throw refusal;
       skipped.push(`${label} reaches only revision ${reached}`);

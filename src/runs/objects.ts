@@ -126,6 +126,6 @@ export class StoredRecord {
   }
 }
 
-function isBundle(key: string): boolean {
+export function isBundle(key: string): boolean {
   return key.endsWith('.gz');
 }

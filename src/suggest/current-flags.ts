@@ -4,6 +4,7 @@
  */
 import { traitsOf } from '../config/command-traits.ts';
 import { actsOnFlag, flagOptions, type FlagScope } from '../config/options/flags.ts';
+import { storeAddressOf } from '../config/store-locations.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { optionalFlag } from '../util/quote.ts';
 import { camelCase } from '../util/words.ts';
@@ -19,7 +20,7 @@ import {
   type Suggestion,
 } from './suggestion.ts';
 import { BACKUP_READ_FLAGS, configuredStoresOf, ETCD_ACCESS_FLAGS, givenFlags } from './given-flags.ts';
-import { canFlagsReach } from './store-flags.ts';
+import { canFlagsReach, credentialPlaceholders } from './store-flags.ts';
 
 const ETCD_CONNECTION_FLAGS = ['discover', ...ETCD_ACCESS_FLAGS, 'key-prefix', 'metrics-url', 'quota'];
 /** Proxy flags are omitted, because a proxy URL may contain a password. */
@@ -47,6 +48,7 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
   const flagsFor = missingFlagsFrom((suggestion) => {
     const belowPrefix = flagsBelowPrefix(current, suggestion);
     if (belowPrefix !== undefined) return belowPrefix;
+    if (isOutsideFile(config, suggestion)) return flagsOutsideFile(current, selected, suggestion);
     const fileUse = fileUseOf(config.file, suggestion);
     if (fileUse === 'as-flags' && selected !== undefined) return configuredFlags(config, selected, suggestion);
     const repeated = repeatedFlags({ ...current, options: withSelection(current, fileUse, suggestion) }, suggestion);
@@ -84,6 +86,24 @@ function flagsBelowPrefix(
   // A refusal is better than a listing that lacks a store.
   if (!canFlagsReach(watched.backup.stores.flatMap((store) => stores[store] ?? []))) return undefined;
   return ['--cluster', cluster, ...settingsAsFlags(stores, watched, suggestion)];
+}
+
+/** Whether the suggestion names, in stores that it gives by address, a cluster that the file would refuse. */
+function isOutsideFile({ file, clusters, stores }: KnownConfig, suggestion: Suggestion): boolean {
+  if (file === undefined || suggestion.cluster === undefined || Object.hasOwn(clusters, suggestion.cluster)) return false;
+  return suggestion.stores.length > 0 && suggestion.stores.every((store) => !Object.hasOwn(stores, store));
+}
+
+/** Those are backups of the same etcd under another name, so they get its connection and its keys. */
+function flagsOutsideFile({ options, config }: CurrentCommand, selected: ClusterConfig | undefined, suggestion: Suggestion): string[] {
+  const recoversPods = suggestion.name === 'recover' && 'statefulset' in options;
+  const podFlags = recoversPods ? ownFlags(options, POD_RECOVERY_FLAGS) : [];
+  const cluster = selected ?? config.watched;
+  if (cluster === undefined) return podFlags;
+  const stores = Object.values(config.stores).filter((store) => suggestion.stores.includes(storeAddressOf(store)));
+  const backup = { ...cluster.backup, stores: stores.map(({ name }) => name) };
+  const settings = { ...cluster, backup, endpoints: recoversPods ? [] : cluster.endpoints };
+  return [...podFlags, ...settingsAsFlags(config.stores, settings, suggestion), ...stores.flatMap(credentialPlaceholders)];
 }
 
 function selectedClusterOf({ config: { clusters }, cluster }: CurrentCommand): ClusterConfig | undefined {

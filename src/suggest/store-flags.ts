@@ -45,6 +45,16 @@ function oneOfEachType(stores: readonly StoreConfig[]): StoreConfig[] {
   return [...new Map(stores.map((store) => [store.type, store])).values()];
 }
 
+/**
+ * Returns the flags that select the backups under a cluster name. A configuration file refuses a name that it lacks, so
+ * the stores are given by address. The command gets its credentials and keys when it is completed.
+ */
+export function seriesFlags(cluster: string, from: StoreConfig | undefined, to?: StoreConfig): string[] {
+  const addresses = [...optionalFlag('--from', from && storeAddressOf(from)), ...optionalFlag('--to', to && storeAddressOf(to))];
+  const stores = oneOfEachType([from, to].filter((store) => store !== undefined));
+  return ['--cluster', cluster, ...addresses, ...withQueryPlaceholders(stores.flatMap(settingsOf))];
+}
+
 /** Returns the command that lists the backups of a cluster that the configuration does not have. */
 export function listCommandOf({ file, stores }: Pick<Config, 'file' | 'stores'>, storeName: string, cluster: string): string {
   const store = stores[storeName]!;
@@ -56,7 +66,7 @@ export function listCommandOf({ file, stores }: Pick<Config, 'file' | 'stores'>,
 }
 
 /** No flag takes the text of a secret, so the operator must save one that has no file. The SDKs find their own environment variables. */
-function credentialPlaceholders(store: StoreConfig): string[] {
+export function credentialPlaceholders(store: StoreConfig): string[] {
   return secretsOf(store).flatMap(({ credential, flag, secret: { printablePath, variable } }) => {
     const isFoundBySdk = variable !== undefined && variable === FROM_ENVIRONMENT[store.type][credential];
     return printablePath !== undefined || isFoundBySdk ? [] : [flag, 'FILE'];

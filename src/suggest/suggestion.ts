@@ -26,6 +26,8 @@ export interface Suggestion extends Call {
   readonly usesStores: boolean;
   /** The values of its `--from` and `--to`. */
   readonly stores: readonly string[];
+  /** The value of its `--cluster`. */
+  readonly cluster: string | undefined;
 }
 
 /** A flag, followed by its value if it has one. */
@@ -63,7 +65,8 @@ function suggestionOf([name = '', ...words]: readonly string[]): Suggestion | un
   const given = groupFlags(words);
   const call = { args, flags: new Set(given.map(([flag]) => flag)) };
   const stores = given.flatMap(([flag, value]) => (STORE_FLAGS.has(flag) && value !== undefined ? [value] : []));
-  return { ...call, name, stores, usesEtcd: usesEtcd(name, call), usesStores: usesStores(name, call) };
+  const cluster = given.find(([flag]) => flag === '--cluster')?.[1];
+  return { ...call, name, stores, cluster, usesEtcd: usesEtcd(name, call), usesStores: usesStores(name, call) };
 }
 
 /** A key such as `--to x` is no flag. */

@@ -15,6 +15,7 @@ import type { JobContext } from '../../context.ts';
 import { errorDetails, refused } from '../../errors.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { withHeadroom } from '../../platform/headroom/rule.ts';
+import { copyRecord } from '../../runs/copy.ts';
 import type { Store } from '../../store/types.ts';
 import { command } from '../../util/quote.ts';
 import { pushAll } from '../../util/values.ts';
@@ -22,6 +23,7 @@ import { copyFacts, hasOtherCluster, listMissingAcceptances, missingChecksOf } f
 import { copySegments, type SegmentCopyLine } from './copy-segments.ts';
 import { type CopyLine, tryCopy, tryGate } from './copy.ts';
 import { isPresent, missingOn, pendingCopiesFor, type SkippedPlainData, skippedPlainDataOf, unusableManifestsOf } from './missing.ts';
+import { findOtherSeries, type OtherSeries } from './other-series.ts';
 
 export interface CopyRequest {
   readonly cluster: string;
@@ -41,9 +43,14 @@ export interface CopyRequest {
 }
 
 export interface CopyReport {
+  /** As it was before the copy. */
+  readonly catalog: Catalog;
   readonly backups: readonly CopyLine[];
   readonly segments: readonly SegmentCopyLine[];
   readonly acceptances: readonly CopyLine[];
+  /** The record of runs. */
+  readonly runs: readonly CopyLine[];
+  readonly otherSeries: readonly OtherSeries[];
   readonly skipped: readonly SkippedBackup[];
   readonly skippedPlain: readonly SkippedPlainData[];
   /** The destinations were to get every backup, and may lack some. An operator must not retire the sources. */
@@ -71,7 +78,8 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
     if (isDestination) unreached.push(unreachable);
     else request.onWarning(unlistedText(unreachable));
   }
-  for (const to of destinations.filter(({ name }) => !unreached.some(({ store }) => store === name))) {
+  const reached = destinations.filter(({ name }) => !unreached.some(({ store }) => store === name));
+  for (const to of reached) {
     // These come first, so that an interrupted copy never shows the backup of a clone or a superseded cluster as the latest.
     if (wantsMissing) pushAll(acceptances, await copyAcceptancesTo(to, catalog, request, context));
     pushAll(backups, await copyBackupsTo(to, { catalog, gate }, request, context));
@@ -94,9 +102,34 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
       bytes: 0,
       error: errorDetails(error),
     });
+  const report = { catalog, backups, segments, acceptances, skipped, skippedPlain };
+  const mayRetireSources = wantsMissing && request.areDestinationsNamed;
+  if (!mayRetireSources) return { ...report, runs: [], otherSeries: [], isIncomplete: false };
+
+  const runs: CopyLine[] = [];
+  for (const to of reached) pushAll(runs, await copyRunsTo(to, catalog, request, context));
+  const otherSeries = await findOtherSeries(catalog, { ...request, destinations: reached }, context);
   const leavesBackups = skipped.length + skippedPlain.length + catalog.unreachable.length > 0;
-  const isIncomplete = wantsMissing && request.areDestinationsNamed && leavesBackups;
-  return { backups, segments, acceptances, skipped, skippedPlain, isIncomplete };
+  const leavesHolds = otherSeries.some(({ held }) => held.length > 0);
+  return { ...report, runs, otherSeries, isIncomplete: leavesBackups || leavesHolds };
+}
+
+/** @returns no line for a source of which nothing is copied */
+async function copyRunsTo(to: Store, catalog: Catalog, { sources }: CopyRequest, { signal }: JobContext): Promise<CopyLine[]> {
+  // The runs of two clusters with one name would hide each other's gaps.
+  if (hasOtherCluster(catalog, to.name)) return [];
+  const lines: CopyLine[] = [];
+  for (const from of sources.filter((source) => source !== to && catalog.unreachable.every(({ store }) => store !== source.name))) {
+    const line = { id: 'record of runs', from: from.name, to: to.name };
+    try {
+      const { objects, bytes } = await copyRecord(catalog.cluster, from, to, signal);
+      if (objects > 0) lines.push({ ...line, outcome: 'copied', bytes });
+    } catch (error) {
+      signal.throwIfAborted();
+      lines.push({ ...line, outcome: 'failed', bytes: 0, error: errorDetails(error) });
+    }
+  }
+  return lines;
 }
 
 function missingFor(to: Store, catalog: Catalog, { cluster, areDestinationsNamed }: CopyRequest, { config }: JobContext): Backup[] {

@@ -1,6 +1,6 @@
-/** Runs a command on every cluster of the configuration, and prints the outcomes. */
+/** Runs a command on every cluster of the configuration, or every name in its stores, and prints the outcomes. */
 import { workOnEach } from '../../all-clusters/pace.ts';
-import { type Coverage, planClusters, type PlannedCluster } from '../../all-clusters/plan.ts';
+import { type Coverage, planClusters, type PlannedCluster, planNames } from '../../all-clusters/plan.ts';
 import { type ClusterState, worstExitCode, worstFirst } from '../../all-clusters/ranking.ts';
 import { asError, ERRORS } from '../../errors.ts';
 import { HeartbeatRound } from '../../notify/heartbeat-round.ts';
@@ -21,7 +21,7 @@ import { writeTerminationMessage } from '../report-files.ts';
  * @returns the exit code of the worst cluster
  */
 export async function runOnAllClusters(run: WholeRun, coverage: Coverage, onRefusal: (error: unknown) => Promise<void>): Promise<number> {
-  const { request, config, reporter, signal } = run;
+  const { request, config } = run;
   let clusters: PlannedCluster[];
   try {
     clusters = planClusters(config.loaded, coverage, callOf(request).flags);
@@ -29,7 +29,16 @@ export async function runOnAllClusters(run: WholeRun, coverage: Coverage, onRefu
     await onRefusal(error);
     throw error;
   }
+  return runOnEach(run, coverage, clusters);
+}
 
+/** @returns the exit code of the worst name */
+export function runOnAllNames(run: WholeRun, coverage: Coverage, names: readonly string[]): Promise<number> {
+  return runOnEach(run, coverage, planNames(names, coverage, callOf(run.request).flags));
+}
+
+async function runOnEach(run: WholeRun, coverage: Coverage, clusters: readonly PlannedCluster[]): Promise<number> {
+  const { reporter, signal } = run;
   const view = viewOf(run, coverage);
   const showsProgress = coverage.load === 'heavy';
   const exitCodes: number[] = [];
@@ -84,7 +93,7 @@ async function reportFailures({ request: { options, output } }: WholeRun, failur
 
 // Runs a command on one of several clusters, as if `--cluster` had named it.
 
-interface WholeRun {
+export interface WholeRun {
   readonly request: CommandRequest;
   readonly config: CommandConfig;
   readonly reporter: Reporter;
@@ -136,8 +145,8 @@ function narrowTo(config: CommandConfig, cluster: string): CommandConfig {
   return {
     ...config,
     loaded: { ...loaded, warnings, selected: { ...loaded.selected, cluster } },
-    // One termination message covers all clusters.
-    options: { ...options, terminationMessage: undefined },
+    // One termination message covers all clusters. Without a file, suggested commands repeat only flags.
+    options: { ...options, terminationMessage: undefined, ...(loaded.config.file === undefined && { cluster }) },
   };
 }
 

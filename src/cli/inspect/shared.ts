@@ -90,7 +90,12 @@ export async function withSources(
         work({ cluster, catalog, stores, changeStores, identities: await loadIdentities(settings) }),
       );
     },
-    { signed: checksSignatures(invocation), hidden: isPut(invocation), notesUnreachable: true },
+    {
+      signed: checksSignatures(invocation),
+      hidden: isPut(invocation),
+      notesUnreachable: true,
+      onNewerName: isPut(invocation) ? 'refuse' : 'note',
+    },
   );
 }
 

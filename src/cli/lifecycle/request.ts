@@ -3,6 +3,7 @@ import { stat } from 'node:fs/promises';
 import { Option } from 'commander';
 import { WardenError } from '../../errors.ts';
 import { command } from '../../util/quote.ts';
+import { backupArgumentsOf } from '../backup-arguments.ts';
 import type { Invocation, NamedCommand } from '../command.ts';
 import { COMMANDS } from '../commands.ts';
 import type { Output } from '../output/terminal.ts';
@@ -56,19 +57,16 @@ export function withoutOwnFlags({ options: own = [] }: NamedCommand, options: Op
 
 // Points out that an argument which was looked up in the stores is the name of a file.
 
-/** The names of the arguments that select a backup, in the table of the commands. */
-const BACKUP_ARGUMENT = /^[<[](id|other|source)[>\]]$/;
 /** The name of a backup's data, manifest or index, as `ls` shows it. */
 const STORED_FILE = /(?:^|\/)(\d{8}T\d{9}Z-\w{6})\.[\w.]+$/;
 /** These commands take no snapshot file. */
 const STORED_ONLY: ReadonlySet<string> = new Set(['show', 'drill', 'hold', 'release', 'delete', 'copy', 'sign']);
 
 /** Adds a hint if no store was specified or no backup was found. */
-export async function withFileHint(error: unknown, { definition: { name }, args }: CommandRequest): Promise<unknown> {
+export async function withFileHint(error: unknown, { definition, args }: CommandRequest): Promise<unknown> {
   if (!(error instanceof WardenError) || !['usage', 'nothing-found', 'ambiguous'].includes(error.code)) return error;
-  const references = args.filter((_, index) => isBackupArgument(name, index));
-  for (const reference of references) {
-    const hint = await findHint(name, reference);
+  for (const reference of backupArgumentsOf({ commands: COMMANDS, definition, arguments: args })) {
+    const hint = await findHint(definition.name, reference);
     if (hint !== undefined)
       return new WardenError(error.code, error.message, {
         hint: error.hint === undefined ? hint : `${hint}. Otherwise, ${error.hint}`,
@@ -76,11 +74,6 @@ export async function withFileHint(error: unknown, { definition: { name }, args 
       });
   }
   return error;
-}
-
-export function isBackupArgument(commandName: string | undefined, index: number): boolean {
-  const notation = COMMANDS.find(({ name }) => name === commandName)?.arguments?.split(' ') ?? [];
-  return BACKUP_ARGUMENT.test(notation[index] ?? '');
 }
 
 async function findHint(commandName: string, reference: string): Promise<string | undefined> {

@@ -6,11 +6,14 @@ import { abandonBlockedStores } from '../../disk/disk-timeout.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
 import { setRefusalPolicy } from '../../store/refused-connections.ts';
 import { exitProcess } from '../../util/runtime/exit.ts';
+import type { WholeRun } from '../all-clusters/run-all.ts';
 import type { NamedCommand } from '../command.ts';
 import { describeFailure } from '../output/failure.ts';
 import { keepRunningOnClosedPipe } from '../output/terminal.ts';
 import type { CommandConfig } from './configure.ts';
+import { withHostCluster } from './host-cluster.ts';
 import { causeOf, invoke } from './invoke.ts';
+import { nameCoverageOf } from './name-coverage.ts';
 import { Reporter } from './reporter.ts';
 import { type CommandRequest, withFileHint } from './request.ts';
 
@@ -24,7 +27,7 @@ export async function runCommand(request: CommandRequest, onEarlyFailure: (error
   const { loadCommandConfig } = await import('./configure.ts');
   let config: CommandConfig;
   try {
-    config = await loadCommandConfig(request);
+    config = await withHostCluster(await loadCommandConfig(request), request);
   } catch (error) {
     if (!expectsJsonLog(request)) throw error;
     await onEarlyFailure(error);
@@ -48,14 +51,28 @@ export async function runCommand(request: CommandRequest, onEarlyFailure: (error
     const coverage = coverageOf(request, config.loaded);
     if (coverage === undefined) reporter.reportWaiting();
     await warnOfNewStores(config.loaded, reporter, stop.signal);
-    if (coverage === undefined) return reporter.reportResult(await invoke(request, config, reporter, stop.signal));
+    const run = { request, config, reporter, signal: stop.signal };
+    if (coverage === undefined) return await runOnOneOrAllNames(run);
     const { runOnAllClusters } = await import('../all-clusters/run-all.ts');
-    return await runOnAllClusters({ request, config, reporter, signal: stop.signal }, coverage, onEarlyFailure);
+    return await runOnAllClusters(run, coverage, onEarlyFailure);
   } catch (error) {
     return reporter.reportFailure(await withFileHint(causeOf(error, stop.signal), request));
   } finally {
     stop.remove();
     setRefusalPolicy('wait');
+  }
+}
+
+/** Without a file, only the stores show that there are several clusters. The command lists them before any other work. */
+async function runOnOneOrAllNames(run: WholeRun): Promise<number> {
+  const { request, config, reporter, signal } = run;
+  try {
+    return reporter.reportResult(await invoke(request, config, reporter, signal));
+  } catch (error) {
+    const coverage = nameCoverageOf(request.definition, request.args, request.options);
+    if (coverage === undefined || !(error instanceof (await import('../../catalog/load.ts')).SeveralNames)) throw error;
+    const { runOnAllNames } = await import('../all-clusters/run-all.ts');
+    return runOnAllNames(run, coverage, error.names);
   }
 }
 

@@ -1,8 +1,9 @@
 /** Lets the operator choose the zone of the times on the command line: at a prompt, or from two printed commands. */
 import { type Readings, readingsOf } from '../../catalog/find.ts';
 import { WardenError } from '../../errors.ts';
+import { isBackupArgument } from '../backup-arguments.ts';
+import { COMMANDS } from '../commands.ts';
 import type { Flags, Invocation } from '../command.ts';
-import { isBackupArgument } from './request.ts';
 import { repeatCommand } from '../rerun.ts';
 
 /** @throws WardenError `time-zone-missing` if nobody can be prompted */
@@ -17,7 +18,7 @@ export async function chooseTimeZone(invocation: Invocation<Flags>, { code, mess
 function inZone(invocation: Invocation<Flags>, zone: keyof Readings): Invocation<Flags> {
   const { definition, context } = invocation;
   const withZone = (text: string): string => readingsOf(text, context.now())?.[zone] ?? text;
-  const args = invocation.arguments.map((arg, index) => (isBackupArgument(definition?.name, index) ? withZone(arg) : arg));
+  const args = invocation.arguments.map((arg, index) => (isBackupArgument(COMMANDS, definition?.name, index) ? withZone(arg) : arg));
   const options = { ...invocation.options };
   for (const flag of ['at', 'since', 'until']) {
     const value = Reflect.get(options, flag) as string | string[] | undefined;

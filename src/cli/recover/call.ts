@@ -24,7 +24,7 @@ import { fields, labelled, render, type Text, unwrapped, verbatim } from '../out
 import { rerunWithSource } from '../rerun.ts';
 import type { RestoreInvocation } from '../restore/flags.ts';
 import { narrow } from '../restore/plan-text.ts';
-import { hasStores, settingsForFile, storesNamed, withCatalog, withChangeStores } from '../selection.ts';
+import { hasStores, latestGuardFor, settingsForFile, storesNamed, withCatalog, withChangeStores } from '../selection.ts';
 import type { RecoverInvocation } from './flags.ts';
 
 export interface Call extends HostRun {
@@ -297,13 +297,17 @@ export function stepsResult(headline: string, steps: readonly Step[], outcome: '
 
 const DEFAULT_WAIT_MS = 30 * 60_000;
 
-export type Backups = Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores'>;
+export type Backups = Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores' | 'guardLatest'>;
 
-/** A survivor recovers without the stores, so they are required only for a source that is in them. */
+/**
+ * A survivor recovers without the stores, so they are required only for a source that is in them.
+ * @param rerun formats the operator's command, if this process runs another
+ */
 export async function withReachableStores(
   invocation: RecoverInvocation,
   warn: (message: string) => void,
   work: (settings: ClusterConfig, backups: Backups) => Promise<CommandResult>,
+  rerun?: RestoreInputs['rerun'],
 ): Promise<CommandResult> {
   const { options, loaded } = invocation;
   const unclear = usageError('the configuration does not show which cluster to recover', 'choose one with --cluster');
@@ -316,14 +320,17 @@ export async function withReachableStores(
   let isListed = false;
   const fromStores = withCatalog(
     invocation,
-    (source) => {
+    async (source) => {
       isListed = true;
       const { stores, settings, catalog, cluster: name } = source;
       storesNamed(invocation, stores);
       if (settings === undefined) throw unclear;
-      return withChangeStores(invocation, source, (changeStores) => work({ ...settings, name }, { stores, catalog, changeStores }));
+      const guardLatest = await latestGuardFor(invocation, source, rerun);
+      return withChangeStores(invocation, source, (changeStores) =>
+        work({ ...settings, name }, { stores, catalog, changeStores, guardLatest }),
+      );
     },
-    { quick: true, signed: true },
+    { quick: true, signed: true, onNewerName: 'caller' },
   );
   return fromStores.catch((error: unknown) => {
     const needsStores =

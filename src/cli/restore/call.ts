@@ -7,7 +7,7 @@ import { identifyOwnEtcd } from '../../restore/own-etcd.ts';
 import type { RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import { rerunWithSource } from '../rerun.ts';
-import { settingsForFile, storesNamed, withCatalog, withChangeStores } from '../selection.ts';
+import { latestGuardFor, settingsForFile, storesNamed, withCatalog, withChangeStores } from '../selection.ts';
 import { backupsOnDemand } from './base-backups.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { parseRestoreOptions, snapshotFileOf } from './options.ts';
@@ -56,12 +56,13 @@ async function runWithStores({ invocation, pods, areStoresOptional }: RestoreReq
         const { stores, settings, catalog } = backupSource;
         storesNamed(invocation, stores); // rejects an unknown --store
         return withChangeStores(invocation, backupSource, async (changeStores) => {
-          const inputs = await loadInputs(invocation, settings, { stores, catalog, changeStores });
+          const guardLatest = await latestGuardFor(invocation, backupSource);
+          const inputs = await loadInputs(invocation, settings, { stores, catalog, changeStores, guardLatest });
           return run({ invocation, settings, inputs, pods }, work);
         });
       },
       // Do not wait for an unresponsive store if others respond. Where signatures are required, an unsigned backup needs --accept-unsigned.
-      { quick: true, signed: true, reusesListing: true },
+      { quick: true, signed: true, reusesListing: true, onNewerName: 'caller' },
     );
   } catch (error) {
     const isListingError = !isListed && error instanceof WardenError && error.code !== 'interrupted';
@@ -75,7 +76,7 @@ async function runWithStores({ invocation, pods, areStoresOptional }: RestoreReq
 async function loadInputs(
   invocation: RestoreInvocation,
   settings: ClusterConfig | undefined,
-  backups: Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores'>,
+  backups: Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores' | 'guardLatest'>,
 ): Promise<RestoreInputs> {
   return {
     ...backups,

@@ -157,7 +157,7 @@ async function listStores(invocation: StatusInvocation, cluster: ClusterConfig):
   requireStore(cluster);
   const last = await readLastListing(cluster, context);
   return withStores(loaded.config, cluster.backup.stores, context.logger, async (stores) => {
-    const name = loaded.config.file === undefined ? await resolveCluster(invocation, stores) : cluster.name;
+    const name = loaded.config.file === undefined ? (await resolveCluster(invocation, stores)).cluster : cluster.name;
     const catalog = await loadCatalog(stores, name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
     const [listed, hidden] = await Promise.all([readChangesAndBases(stores, catalog, context), findHidden(invocation, stores, catalog)]);
     return { kind: 'listed', ...listed, last, hidden: hidden.map(hiddenBackupsFinding) };

@@ -109,6 +109,8 @@ export interface LoadedConfig {
   readonly selected: {
     /** The value of `--cluster`. */
     readonly cluster: string | undefined;
+    /** The operator has not named `cluster`: it is that of this host's member. */
+    readonly isInferred?: true;
     /** The store names from `--from` and `--to`. Both lists are equal, except for `copy`. */
     readonly from: readonly string[];
     readonly to: readonly string[];

@@ -51,14 +51,7 @@ export async function chooseInstance(
   { name, dataDir, ...wanted }: MemberChoice,
   signal: AbortSignal,
 ): Promise<EtcdInstance | undefined> {
-  const isNamed = async ({ effective, next }: EtcdInstance): Promise<boolean> => {
-    const path = dataDir?.replaceAll('{member}', () => effective.name ?? '');
-    const own = (next ?? effective).dataDir;
-    const hasPath = path === undefined || (own !== undefined && (await isSameFile('/', own, resolve(path))));
-    return hasPath && (name === undefined || name === effective.name);
-  };
-  const flagged = await Promise.all(all.map(isNamed));
-  const named = all.filter((_, index) => flagged[index]);
+  const named = await selectNamed(all, { name, dataDir });
   const matched = named.length > 1 ? (await matchInstances(named, wanted, signal)).filter(({ isForeign }) => !isForeign) : [];
   // A distribution package leaves a unit that was never used.
   const isUsed = ({ pid, identity, platform }: EtcdInstance): boolean =>
@@ -76,6 +69,21 @@ export async function chooseInstance(
     `${only === undefined ? 'no etcd on this host has that name and data directory' : 'several etcd instances on this host could be meant'}: ${all.map(describeInstance).join('; ')}`,
     'choose one with --member NAME or --data-dir DIRECTORY',
   );
+}
+
+/** Returns the instances that `--member` and `--data-dir` allow. */
+export async function selectNamed(
+  all: readonly EtcdInstance[],
+  { name, dataDir }: Pick<MemberChoice, 'name' | 'dataDir'>,
+): Promise<EtcdInstance[]> {
+  const isNamed = async ({ effective, next }: EtcdInstance): Promise<boolean> => {
+    const path = dataDir?.replaceAll('{member}', () => effective.name ?? '');
+    const own = (next ?? effective).dataDir;
+    const hasPath = path === undefined || (own !== undefined && (await isSameFile('/', own, resolve(path))));
+    return hasPath && (name === undefined || name === effective.name);
+  };
+  const flagged = await Promise.all(all.map(isNamed));
+  return all.filter((_, index) => flagged[index]);
 }
 
 /**

@@ -68,6 +68,7 @@ export async function chooseNewestData(
   if (inputs.catalog !== undefined) requireLatestWithData(inputs.catalog, survivor);
   if (ranked === undefined) return { kind: 'quorum' };
   refuseOlderThanSalvage(salvageable, best);
+  await refuseOlderThanOtherName(best, inputs);
   if (best === undefined || survivor === undefined) return { kind: 'here', ranked, source: storedSourceOf(best, inputs.catalog) };
   const { disk } = best;
   if (disk === undefined || isForPods) return { kind: 'elsewhere', ranked, best };
@@ -192,6 +193,17 @@ export async function checkDisk(source: DataSource, applier: LogApplier, inputs:
 export function refuseOlderThanSalvage(salvageable: SalvageableDatabase | undefined, source: DataSource | undefined): void {
   if (source === undefined || isSurvivor(source) || source.revision === undefined) return;
   salvageable?.requireCoveredBy({ label: describeSource(source), clusterId: source.clusterId, revision: BigInt(source.revision) });
+}
+
+/**
+ * @returns notes about the other cluster names
+ * @throws WardenError `refused` if the same etcd has a backup with newer data under one of them
+ */
+export async function refuseOlderThanOtherName(source: DataSource | undefined, { guardLatest }: RestoreInputs): Promise<string[]> {
+  if (source?.revision === undefined || guardLatest === undefined) return [];
+  const { name, clusterId, revision, index } = source;
+  const data = isSurvivor(source) ? { id: undefined, raftIndex: index } : { id: name };
+  return guardLatest({ ...data, clusterId, revision: BigInt(revision) });
 }
 
 /** Such a file counts as no data, for which `recover` has its own exit code. */

@@ -1,4 +1,5 @@
 /** Opens the data to restore: a snapshot file, a member's data directory, or a backup with its change log. */
+import { dataOfBackup } from '../../backup/series/latest.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { usageError, WardenError } from '../../errors.ts';
@@ -17,7 +18,7 @@ import { requireAcceptedPoint } from '../changes/accepted-point.ts';
 import { recordingOf } from '../changes/gap.ts';
 import { sourceOfRecoveryPoint } from '../changes/database.ts';
 import { chooseRecoveryPoint, type ChooseRecoveryPointOptions, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
-import { type BackupSelector, namesBackupId } from '../choose-backup.ts';
+import { asksForLatest, asksForLogEnd, type BackupSelector, namesBackupId } from '../choose-backup.ts';
 import { findNamedDirectories } from '../disk-clusters.ts';
 import { withCheckedValues } from '../from-member/check-values.ts';
 import type { Survivor } from '../from-member/survivor.ts';
@@ -121,7 +122,9 @@ async function openBackup(
     throw withUnlistedHint(withOtherStores(error, catalog, candidates, store), inputs);
   });
   if (!namesBackupId(selector)) await requireAcceptedPoint(catalog, selector, chosen, choosing);
-  const passedOver = passedOverNotes(catalog, chosen);
+  const wantsNewest = (asksForLatest(selector) && selector.revision === undefined) || asksForLogEnd(selector);
+  const underOtherNames = wantsNewest ? await inputs.guardLatest?.(dataOfBackup(chosen.backup, chosen.recoveryPoint?.revision)) : [];
+  const passedOver = [...passedOverNotes(catalog, chosen), ...(underOtherNames ?? [])];
   pushAll(notes, passedOver);
 
   // The first pages get the open connections, because everything else waits for them.

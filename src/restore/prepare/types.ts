@@ -1,4 +1,5 @@
 /** The input and the result of `prepareRestore`. */
+import type { LatestGuard } from '../../backup/series/latest.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { WardenError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
@@ -65,6 +66,8 @@ export interface RestoreInputs {
   readonly isDetected?: boolean;
   /** The etcd instances of this host, if the caller has just listed them. */
   readonly instances?: readonly EtcdInstance[] | undefined;
+  /** Undefined if other cluster names do not matter. */
+  readonly guardLatest?: LatestGuard | undefined;
   /** Formats the current command with another source, such as `ID --revision N`, or with other flags. */
   readonly rerun?: ((...source: string[]) => string) | undefined;
 }

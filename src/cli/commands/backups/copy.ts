@@ -4,12 +4,12 @@ import { commonExitCode } from '../../output/failure.ts';
 import { hintLine } from '../../output/text.ts';
 import { type Column, table } from '../../output/table.ts';
 import { printNote } from '../../output/terminal.ts';
-import { resolveCluster, storesHiddenByTo, withCopyStores } from '../../selection.ts';
+import { checkOtherNames, resolveCluster, storesHiddenByTo, withCopyStores } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 
 export const definition = defineCommand({
-  description: `Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy. Holds and the mark \`suspect\` are copied too, and with --missing also acceptances.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the segments and base backups of its change log. A full store loses what \`prune\` would remove to make room for such a backup, except with --missing --to.\nIf the cluster encrypts its backups, unencrypted ones are not copied, and --missing names them.\n${COVERS_ALL_CLUSTERS} A backup ID needs its cluster.`,
+  description: `Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy. Holds and the mark \`suspect\` are copied too, and with --missing also acceptances. --missing --to also copies the record of runs, and names the backups that the same etcd has under other cluster names.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the segments and base backups of its change log. A full store loses what \`prune\` would remove to make room for such a backup, except with --missing --to.\nIf the cluster encrypts its backups, unencrypted ones are not copied, and --missing names them.\n${COVERS_ALL_CLUSTERS} A backup ID needs its cluster.`,
   exitCodes: {
     3: 'some backups could not be copied, or --missing --to has left some behind',
     13: 'no intact copy exists',
@@ -41,7 +41,8 @@ export const definition = defineCommand({
       const { asCopyLine } = await import('../../../backup/transfer/copy.ts');
       const { copyAsRequested } = await import('../../../backup/transfer/requested-copy.ts');
       const { skippedPlainDataText } = await import('../../../backup/transfer/missing.ts');
-      const cluster = await resolveCluster(invocation, sources);
+      const { otherSeriesText } = await import('../../../backup/transfer/other-series.ts');
+      const { cluster, isNameSettled } = await resolveCluster(invocation, sources);
       const request = {
         cluster,
         id,
@@ -53,11 +54,17 @@ export const definition = defineCommand({
         rerun: (other: string) => repeatCommand({ ...invocation, arguments: [other] }),
         onWarning: (message: string) => printNote(output, message, 'warning'),
       };
-      const { backups, segments, acceptances, skipped, skippedPlain, isIncomplete } = await copyAsRequested(request, context);
+      const { catalog, backups, segments, acceptances, runs, skipped, skippedPlain, otherSeries, isIncomplete } = await copyAsRequested(
+        request,
+        context,
+      );
+      if (id === 'latest') await checkOtherNames(invocation, { stores: sources, catalog, isNameSettled }, 'note');
+      for (const each of otherSeries) printNote(output, otherSeriesText(each), 'warning');
       for (const each of skippedPlain) printNote(output, skippedPlainDataText(each));
       for (const each of skipped) printNote(output, `${each.id} was not copied to ${each.to}, because ${each.reason}`, 'warning');
-      const nothingCopied = skipped.length + skippedPlain.length === 0 && !isIncomplete ? 'nothing is missing' : 'nothing was copied';
-      const rows = [...acceptances, ...backups, ...segments.map(asCopyLine)];
+      const nothingCopied =
+        skipped.length + skippedPlain.length + otherSeries.length === 0 && !isIncomplete ? 'nothing is missing' : 'nothing was copied';
+      const rows = [...acceptances, ...backups, ...segments.map(asCopyLine), ...runs];
       const hints = [...new Set(rows.flatMap(({ error }) => error?.hint ?? []))];
       const exitCode = commonExitCode(rows.map(({ error }) => error?.code));
       return {
@@ -67,6 +74,8 @@ export const definition = defineCommand({
           results: backups,
           ...(segments.length > 0 && { changes: segments }),
           ...(acceptances.length > 0 && { acceptances }),
+          ...(runs.length > 0 && { runs }),
+          ...(otherSeries.length > 0 && { otherSeries }),
           ...(skipped.length > 0 && { skipped }),
           ...(skippedPlain.length > 0 && { skippedPlain }),
         },

@@ -14,22 +14,26 @@ export const definition = defineCommand({
   options: [['--reason <text>', 'why the backup must be kept']],
   hasSideEffects: true,
   run: async (invocation) =>
-    withCatalog(invocation, async ({ stores, catalog }) => {
-      const { holdBackup } = await import('../../../catalog/removal/hold.ts');
-      const backup = findBackup(catalog, invocation.arguments[0]!);
-      const reason = invocation.options.reason ?? '';
-      const outcomes = await holdBackup(stores, backup, reason, factContext(invocation.context, backup.cluster));
-      const { dayOf, expiryOfLastCopy, holdWarningOf } = await import('../../../catalog/lifecycle.ts');
-      const { id } = backup;
-      const expiresMs = expiryOfLastCopy(catalog, backup);
-      if (expiresMs === undefined) {
-        const warnings = backup.copies.flatMap(({ store }) => holdWarningOf(catalog, store, backup) ?? []);
-        const result = factResult({ id, held: true, reason }, `${id} is held until it is released`, outcomes);
-        return { ...result, text: [result.text, warnings.map((warning) => `warning: ${warning}`)] };
-      }
-      const expiry = `${id} is held, but every store that has it expires it, the last as early as ${dayOf(expiresMs)}`;
-      const result = factResult({ id, held: true, reason, expires: new Date(expiresMs).toISOString() }, expiry, outcomes);
-      const hint = `copy it, with its hold, to a store that expires nothing: \`${command('etcd-warden', 'copy', id, '--to', 'STORE')}\``;
-      return { ...result, exitCode: 3, text: [result.text, hintLine(hint)] };
-    }),
+    withCatalog(
+      invocation,
+      async ({ stores, catalog }) => {
+        const { holdBackup } = await import('../../../catalog/removal/hold.ts');
+        const backup = findBackup(catalog, invocation.arguments[0]!);
+        const reason = invocation.options.reason ?? '';
+        const outcomes = await holdBackup(stores, backup, reason, factContext(invocation.context, backup.cluster));
+        const { dayOf, expiryOfLastCopy, holdWarningOf } = await import('../../../catalog/lifecycle.ts');
+        const { id } = backup;
+        const expiresMs = expiryOfLastCopy(catalog, backup);
+        if (expiresMs === undefined) {
+          const warnings = backup.copies.flatMap(({ store }) => holdWarningOf(catalog, store, backup) ?? []);
+          const result = factResult({ id, held: true, reason }, `${id} is held until it is released`, outcomes);
+          return { ...result, text: [result.text, warnings.map((warning) => `warning: ${warning}`)] };
+        }
+        const expiry = `${id} is held, but every store that has it expires it, the last as early as ${dayOf(expiresMs)}`;
+        const result = factResult({ id, held: true, reason, expires: new Date(expiresMs).toISOString() }, expiry, outcomes);
+        const hint = `copy it, with its hold, to a store that expires nothing: \`${command('etcd-warden', 'copy', id, '--to', 'STORE')}\``;
+        return { ...result, exitCode: 3, text: [result.text, hintLine(hint)] };
+      },
+      { onNewerName: 'refuse' },
+    ),
 });

@@ -15,7 +15,7 @@ import type { VerifyLine } from '../../../verify/verify.ts';
 import { hintLine, labelled, type Text } from '../../output/text.ts';
 import { legendOf } from '../../output/backups.ts';
 import { type Column, table } from '../../output/table.ts';
-import { settingsForFile, storesNamed, withBackups } from '../../selection.ts';
+import { checkOtherNames, settingsForFile, storesNamed, withBackups } from '../../selection.ts';
 import { choiceOption, defineCommand, firstGiven, type CommandResult, type Invocation } from '../../command.ts';
 import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 import { isArchivedOn } from '../../../catalog/copies.ts';
@@ -70,7 +70,7 @@ async function verifyBackups(
   const { loadCatalog } = await import('../../../catalog/load.ts');
   const { verifyCopy } = await import('../../../verify/verify.ts');
   const { verifyChangeLog } = await import('../../../verify/verify-change-log.ts');
-  return withBackups(invocation, async ({ stores: all, cluster, settings }) => {
+  return withBackups(invocation, async ({ stores: all, cluster, settings, isNameSettled }) => {
     const stores = storesNamed(invocation, all);
     // Manifests are verified too, so they must not come from the cache. Any backup may match a time.
     const reread = options.all === true || periodOf(reference ?? '') !== undefined ? [''] : invocation.arguments;
@@ -94,6 +94,7 @@ async function verifyBackups(
     const changes = isSingleBackup ? [] : await verifyChangeLog(stores, catalog, request, context);
     const withBases = [...lines, ...changes.flatMap(({ bases }) => bases)];
     const isLatest = !isSingleBackup && options.all !== true;
+    if (isLatest) await checkOtherNames(invocation, { stores, catalog, isNameSettled }, 'note');
     const restoreLatest = isLatest
       ? await findOtherRestoreChoice(catalog, withBases, () => loadCatalog(stores, cluster, context))
       : undefined;

@@ -2,7 +2,7 @@ import { usageError } from '../../../errors.ts';
 import type { DrillResult } from '../../../drill/drill.ts';
 import { ACCEPT_UNSIGNED, COVERS_ALL_CLUSTERS } from '../../flags.ts';
 import { type Column, table } from '../../output/table.ts';
-import { exemptedBackup, withBackups } from '../../selection.ts';
+import { checkOtherNames, exemptedBackup, withBackups } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
@@ -27,7 +27,7 @@ export const definition = defineCommand({
   hasSideEffects: true,
   allClusters: ([id], { store }) => (id === undefined ? { load: 'heavy', output: 'each', needsBackups: true, store } : undefined),
   run: async (invocation) =>
-    withBackups(invocation, async ({ stores, cluster, settings }) => {
+    withBackups(invocation, async ({ stores, cluster, settings, isNameSettled }) => {
       const { arguments: args, options, context, loaded } = invocation;
       if (settings === undefined)
         throw usageError(`cluster ${cluster} is not in the configuration`, `use one of: ${Object.keys(loaded.config.clusters).join(', ')}`);
@@ -44,6 +44,12 @@ export const definition = defineCommand({
       };
       const { drillStores } = await import('../../../drill/drill.ts');
       const lines = await drillStores(stores, subject, context);
+      if ((args[0] ?? 'latest') === 'latest' && !isNameSettled) {
+        const { readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } = await import('../../../catalog/load.ts');
+        const responded = stores.filter(({ name }) => lines.some((line) => line.store === name && line.outcome !== 'inconclusive'));
+        const catalog = await readTrustedCatalog(responded, cluster, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
+        await checkOtherNames(invocation, { stores: responded, catalog, isNameSettled }, 'note');
+      }
       return {
         exitCode: exitCodeOf(lines),
         json: { cluster, results: lines },

@@ -32,6 +32,8 @@ export const definition = defineCommand({
   shows: ['identity-file', 'signing-trusted'],
   // A recovery finds the connection itself, for the member that it works on.
   findsLocalEtcd: (_, { plan, statefulset }) => plan === true && statefulset === undefined,
+  hostMember: (_, { statefulset, manifest, member, dataDir }) =>
+    statefulset === undefined && manifest === undefined ? { name: member, dataDir } : undefined,
   hasSideEffects: true,
   mayRestore: () => true,
   changesEtcd: (_, { plan, statefulset }) => plan !== true && statefulset === undefined,

@@ -59,7 +59,7 @@ async function runTask(invocation: RecoverInvocation, asked: TaskRequest, channe
   };
   const settings = USE_THE_STORES.includes(task) ? undefined : settingsForFile(invocation.loaded);
   const { json } = await (settings === undefined
-    ? withReachableStores(invocation, (warning) => void warnings.push(warning), work)
+    ? withReachableStores(invocation, (warning) => void warnings.push(warning), work, rerunOutside(invocation, asked))
     : work(settings, { stores: [], catalog: undefined }));
   return json;
 }
