@@ -40,6 +40,32 @@ A schedule backs up whatever runs at its endpoints, so the newest backup can be 
 
 If the cluster has [lost its data](../guides/backups.md#a-cluster-that-started-empty), \`restore\`, \`recover\` and the commands that read a backup refuse \`latest\` instead of choosing an earlier backup. The cluster may have been emptied on purpose. [Retention](backups.md#retention-rules) has its own rules.
 
+## One etcd under several names
+
+A backup with flags and without \`--cluster\` is stored as \`default\`, beside the service's \`main\`. A renamed cluster has two names too. So \`latest\`, \`--latest\`, \`--at now\` and \`recover\` without a source look for a newer, usable backup of the same etcd under the other names in their stores. \`--cluster\` or an ID turns that off.
+
+| commands | if there is one |
+|---|---|
+| \`restore\` with its plan and preview, \`recover\`, \`hold\`, \`get --put\` | exit with 14, and print the command for each backup |
+| \`export\`, \`copy\`, \`show\`, \`verify\`, \`drill\`, \`get\` and similar commands | use their own name, and name that backup in a note |
+
+A backup is of the same etcd if it has the same cluster ID, and its records do not differ. So is a backup of the cluster that a recovery has built, or a restore at the same address. These cause no refusal:
+
+* an unrelated etcd with the default cluster ID. If the backup cannot be decrypted, its member's name and address must match;
+* a clone. One from a copied data directory gets a note until its data differs;
+* a backup without a required signature, or one that the change log or a member's data already covers;
+* a name that you may not read, or that cannot be read within 10 seconds.
+
+Without a configuration file and \`--cluster\`, the stores decide the name:
+
+| the stores have several names, and | the command uses |
+|---|---|
+| it is \`list\`, \`report\`, or \`verify\` or \`drill\` without an ID | [all names](../guides/clusters.md#commands-over-all-clusters) |
+| it is \`prune\`, \`delete\`, \`sign\` or \`accept-cluster\` | none: it exits with 2 |
+| it has a backup ID | the name of that backup |
+| it is \`recover\` | the name of this host's member, if exactly one fits |
+| they are \`default\` and one other name of the same etcd | the other name |
+
 ## Times
 
 Give a time with its zone: \`2026-11-22T10:00Z\` for UTC, or \`2026-11-22T11:00+01:00\`. The times that etcd-warden prints have one.

@@ -94,13 +94,14 @@ test('init continues those backups with encryption, and announces compaction', a
   expect(await host.sh('LC_ALL=C ls /srv/backups')).toBe('_runs\ndefault\n');
 });
 
-test('the service starts without a migration of its state, and the list has both backups', async () => {
+test('the service starts without a migration of its state, and the list has all backups', async () => {
   await type(nextLine('systemctl daemon-reload'));
   await untilReady(host);
   expect(await host.journal('etcd-warden')).not.toContain('migrating');
   expect(await type(nextLine('curl'))).toMatch(/ready|ok/);
+  expect(await type(nextLine('etcd-warden backup'))).toContain('complete');
   const ids = await listBackups(host);
-  expect(ids.length).toBeGreaterThanOrEqual(2);
+  expect(ids.length).toBeGreaterThanOrEqual(3);
   const screen = await type(nextLine('etcd-warden list'));
   for (const id of ids) expect(screen).toContain(id);
 });

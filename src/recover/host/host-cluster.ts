@@ -12,7 +12,7 @@ import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
-import { type MemberChoice, selectNamed } from './local-member.ts';
+import { isManaged, type MemberChoice, selectNamed } from './local-member.ts';
 
 const CONCURRENT_CLUSTERS = 8;
 const SEARCH_TIMEOUT_MS = 30_000;
@@ -45,22 +45,28 @@ export async function findHostNames(
   return findFitting(instances, names, (name, signal) => readCluster(stores, name, { ...context, signal }), context.signal);
 }
 
-/** Returns none if the search does not finish, because a further name might fit too. */
-async function findFitting(
+/**
+ * An etcd that `recover` cannot stop and start counts only if no other fits. Returns none if the search does not finish,
+ * because a further name might fit too.
+ */
+export async function findFitting(
   instances: readonly EtcdInstance[],
   names: readonly string[],
   readWanted: (name: string, signal: AbortSignal) => Promise<WantedCluster>,
   signal: AbortSignal,
 ): Promise<string[]> {
   if (instances.length === 0) return [];
-  const search = (limited: AbortSignal): Promise<string[][]> =>
-    inParallel(names, CONCURRENT_CLUSTERS, limited, async (name) => {
-      const matches = await matchInstances(instances, await readWanted(name, limited), limited);
-      return matches.some(({ isForeign }) => !isForeign) ? [name] : [];
-    });
-  const fitting = await raceTimeout(SEARCH_TIMEOUT_MS, signal, search).catch(() => []);
+  async function findMembers(name: string, limited: AbortSignal): Promise<{ name: string; instance: EtcdInstance }[]> {
+    const matches = await matchInstances(instances, await readWanted(name, limited), limited);
+    return matches.filter(({ isForeign }) => !isForeign).map(({ instance }) => ({ name, instance }));
+  }
+  const found = await raceTimeout(SEARCH_TIMEOUT_MS, signal, (limited) =>
+    inParallel(names, CONCURRENT_CLUSTERS, limited, (name) => findMembers(name, limited)),
+  ).catch(() => []);
   signal.throwIfAborted();
-  return fitting.flat();
+  const members = found.flat();
+  const managed = members.filter(({ instance }) => isManaged(instance));
+  return [...new Set((managed.length > 0 ? managed : members).map(({ name }) => name))];
 }
 
 async function readCluster(stores: readonly Store[], name: string, context: Context): Promise<WantedCluster> {
