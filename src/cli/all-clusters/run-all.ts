@@ -38,7 +38,7 @@ export function runOnAllNames(run: WholeRun, coverage: Coverage, names: readonly
 }
 
 async function runOnEach(run: WholeRun, coverage: Coverage, clusters: readonly PlannedCluster[]): Promise<number> {
-  const { reporter, signal } = run;
+  const { config, reporter, signal } = run;
   const view = viewOf(run, coverage);
   const showsProgress = coverage.load === 'heavy';
   const exitCodes: number[] = [];
