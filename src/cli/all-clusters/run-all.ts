@@ -50,7 +50,7 @@ async function runOnEach(run: WholeRun, coverage: Coverage, clusters: readonly P
     reporter.progress.update({ step: 'ask', message: `querying cluster ${awaited}, ${exitCodes.length + 1} of ${clusters.length}` });
   };
   const heartbeats = new HeartbeatRound(
-    clusters.flatMap(({ name, notRun }) => (notRun === undefined ? config.loaded.config.clusters[name]! : [])),
+    clusters.flatMap(({ name, notRun }) => (notRun === undefined ? (config.loaded.config.clusters[name] ?? []) : [])),
   );
   const shared = { ...run, config: { ...config, heartbeats } };
   const work = (cluster: PlannedCluster): Promise<ClusterOutcome> => {
