@@ -25,8 +25,6 @@ export interface Ledger {
   readonly everyMs: number;
   readonly outages: readonly Outage[];
   readonly backups: readonly ListedBackup[];
-  /** When the daemon skipped a slot, because the backup of an earlier slot was still running. */
-  readonly skipsMs: readonly number[];
 }
 
 export interface StoreVerdict {
@@ -38,15 +36,14 @@ export interface StoreVerdict {
 }
 
 /**
- * A slot lasts until the next slot starts, and a backup belongs to the slot in which it started. If an unscheduled backup
+ * A slot lasts until the next slot starts, and a backup belongs to the slot in which it started. If a backup
  * is running when a slot starts, the daemon takes no second one, so it also serves the slot in which it ends. A store is
  * excused if it had an outage at any time during the slot.
  */
-export function evaluateSlots({ stores, fromMs, toMs, everyMs, outages, backups, skipsMs }: Ledger): StoreVerdict[] {
+export function evaluateSlots({ stores, fromMs, toMs, everyMs, outages, backups }: Ledger): StoreVerdict[] {
   const serves = ({ timeMs, publishedMs = timeMs }: ListedBackup, slot: number): boolean => {
     const isInSlot = (atMs: number): boolean => atMs >= slot && atMs < slot + everyMs;
-    const wasJoined = isInSlot(publishedMs) && !skipsMs.some(isInSlot);
-    return isInSlot(timeMs) || wasJoined;
+    return isInSlot(timeMs) || isInSlot(publishedMs);
   };
   const slots: number[] = [];
   for (let slot = Math.ceil(fromMs / everyMs) * everyMs; slot + everyMs <= toMs; slot += everyMs) slots.push(slot);

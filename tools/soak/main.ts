@@ -102,8 +102,7 @@ async function main(options: Options): Promise<boolean> {
   );
   testbed.findings.push(...violations);
   const backups = await listBackups(testbed);
-  const skipsMs = logged(testbed, LOG_MESSAGES.backupSkipped).map(({ atMs }) => atMs);
-  const verdicts = evaluateSlots({ stores: [DISK, BUCKET], fromMs, toMs, everyMs, outages: testbed.outages, backups, skipsMs });
+  const verdicts = evaluateSlots({ stores: [DISK, BUCKET], fromMs, toMs, everyMs, outages: testbed.outages, backups });
   return report(testbed, verdicts, backups);
 }
 
