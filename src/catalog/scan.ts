@@ -70,7 +70,9 @@ export interface ScanOptions extends ReaderOptions {
 
 /** @throws the store's error if the store cannot be listed */
 export async function scanStore(store: Store, cluster: string, options: ScanOptions): Promise<StoreScan> {
-  const { cache, reread = [], signal, onResponse = () => {}, listed } = options;
+  const { cache, reread = [], onResponse = () => {}, listed } = options;
+  // The objects of a store that has stopped responding are unknown, and must not count as unreadable.
+  const signal = store.lateSignal === undefined ? options.signal : AbortSignal.any([options.signal, store.lateSignal]);
   const anomalies: Anomaly[] = [];
   const report = ({ key, modified }: ObjectInfo, kind: Anomaly['kind'], detail: string): void =>
     void anomalies.push({ store: store.name, key, kind, detail, modified });
@@ -95,7 +97,7 @@ export async function scanStore(store: Store, cluster: string, options: ScanOpti
 
   const small = new Map<string, ObjectInfo>();
   for (const some of [listedManifests, listedChecks, listedAcceptances]) for (const { info } of some) small.set(info.key, info);
-  const reader = await openReader(store, small, cache?.open(store, cluster, small.size), options);
+  const reader = await openReader(store, small, cache?.open(store, cluster, small.size), { ...options, signal });
   const { read, objects: cacheable } = reader;
   const prefixes = reread.flatMap((each) => (each === 'latest' ? (listedManifests.at(-1)?.parsed.id ?? []) : each));
   const isReread = ({ parsed }: Listed<'manifest'>): boolean => prefixes.some((prefix) => parsed.id.startsWith(prefix));

@@ -20,6 +20,7 @@ import { loadQuotaCatalog, quota } from './checks/quota.ts';
 import { upgrade } from './checks/upgrade.ts';
 import { readHolders } from './holders.ts';
 import { examineHost, type HostReport } from './host/examine.ts';
+import { type InterimReport, withReportDeadlines } from './interim-report.ts';
 import { readMetricsSamples } from './metrics-sample.ts';
 import { verdictOf, worst } from './report.ts';
 import { emptyView, checkUnreachableCluster } from './unreachable-cluster.ts';
@@ -55,6 +56,10 @@ const SAMPLE_INTERVAL_MS = 5_000;
  *   for an invalid `upgradeTo`
  */
 export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, context: JobContext): Promise<DoctorRun> {
+  return withReportDeadlines(cluster, context, (interim) => runChecks(cluster, options, context, interim));
+}
+
+async function runChecks(cluster: ClusterConfig, options: DoctorOptions, context: JobContext, interim: InterimReport): Promise<DoctorRun> {
   const { signal, logger, progress } = context;
   const { memory: previousState, by, upgradeTo, newestBackup } = options;
   const access = accessOf(cluster);
@@ -66,7 +71,7 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
   const shared = { cluster, access, by, upgradeTo, newestBackup, stored, state, context, probedAtMs };
   const examine = async (view: ClusterView | undefined): Promise<HostReport> =>
     options.checks.includes('host')
-      ? examineHost(cluster, view, async () => (await stored.read())?.catalog, signal)
+      ? interim.addHost(examineHost(cluster, view, async () => (await stored.read())?.catalog, signal))
       : { causes: [], gaps: [] };
   let maintenance: Promise<MaintenanceReport> | undefined;
   const checkContextOf = (view: ClusterView, samples: CheckContext['samples']): CheckContext => ({
@@ -80,12 +85,14 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
     cluster: cluster.name,
     atMs: context.now().getTime(),
     ...(await withAdvice(assessChecks(reports, host, checkContext), checkContext)),
-    unchecked: uncheckedBy(reports, checkContext.view),
+    ...uncheckedBy(reports, checkContext.view),
     memory: state,
   });
   try {
     progress({ step: 'look', message: `probing the members of ${clusterText(cluster.name)}` });
-    const view = await probeHealth(access, { signal, logger, reads: true }).catch(asError);
+    // A manual run always needs the backups. Their timeout must not start after that of the members.
+    if (by === 'operator') stored.read().catch(() => undefined);
+    const view = await interim.addProbe(probeHealth(access, { signal, logger, reads: true }).catch(asError));
     signal.throwIfAborted();
     if (view instanceof Error) {
       const checkContext = checkContextOf(emptyView(cluster.name), new Map());
@@ -114,9 +121,9 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
   }
 }
 
-function uncheckedBy(reports: readonly CheckReport[], view: ClusterView): string[] {
-  const ofView = uncheckedCodesOf(view.members.length === 0 ? undefined : view);
-  return [...ofView, ...reports.flatMap(({ unchecked = [] }) => unchecked)];
+function uncheckedBy(reports: readonly CheckReport[], view: ClusterView): Pick<DoctorRun, 'unchecked' | 'unprobed'> {
+  const unprobed = uncheckedCodesOf(view.members.length === 0 ? undefined : view);
+  return { unprobed, unchecked: [...unprobed, ...reports.flatMap(({ unchecked = [] }) => unchecked)] };
 }
 
 /** A scheduled run lists the stores only if the advice depends on them. */

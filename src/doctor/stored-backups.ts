@@ -19,7 +19,10 @@ export interface StoredSource {
   close(): Promise<void>;
 }
 
-export function storedSource({ name, backup }: ClusterConfig, { config, logger, signal }: JobContext): StoredSource {
+export function storedSource({ name, backup }: ClusterConfig, context: JobContext): StoredSource {
+  const { config, logger } = context;
+  const closed = new AbortController();
+  const signal = AbortSignal.any([context.signal, closed.signal]);
   let opened: Promise<Store[]> | undefined;
   let found: Promise<OpenedBackups> | undefined;
   return {
@@ -33,6 +36,7 @@ export function storedSource({ name, backup }: ClusterConfig, { config, logger, 
       return found;
     },
     async close() {
+      closed.abort();
       const stores = (await opened?.catch(() => undefined)) ?? [];
       await Promise.allSettled(stores.map((store) => store.close()));
     },

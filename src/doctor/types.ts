@@ -85,6 +85,8 @@ export interface DoctorRun {
   readonly checks: readonly CheckReport[];
   /** The codes that the run could neither report nor rule out. Not part of the JSON output. */
   readonly unchecked?: readonly string[];
+  /** Those of `unchecked` that lacked a member or the quorum. Not part of the JSON output. */
+  readonly unprobed?: readonly string[];
   readonly steps?: readonly Step[];
   /** Only a manual run that reaches etcd reads the active daemon. Not part of the JSON output. */
   readonly daemon?: (WorkReport & { readonly hasAlarm: boolean }) | undefined;

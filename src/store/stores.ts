@@ -2,6 +2,7 @@ import type { ClusterConfig, Config, StoreConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { appendOnly } from './append-only.ts';
+import { withIdleTimeout } from './idle-timeout.ts';
 import { findResultsDirectory, withLocalResults } from './local-results.ts';
 import type { Store } from './types.ts';
 
@@ -42,7 +43,7 @@ export async function openStores(config: Config, names: readonly string[], logge
   const stores: Store[] = [];
   const { stateDir, watched } = config;
   for (const name of names) {
-    const opened = await openStore(configured('store', config.stores, name), { logger, stateDir });
+    const opened = withIdleTimeout(await openStore(configured('store', config.stores, name), { logger, stateDir }));
     const store = config.includeDeleted === true ? (await import('./hidden-objects.ts')).withHiddenObjects(opened) : opened;
     stores.push(watched === undefined ? store : withLocalResults(store, await findResultsDirectory(name, config)));
   }

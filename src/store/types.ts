@@ -63,7 +63,7 @@ export interface ListOptions extends CallOptions {
   readonly startAfter?: string | undefined;
   /** The caller needs no directory of this name, and may skip others. A store that cannot start after a key lists by directory. */
   readonly unneeded?: string | undefined;
-  /** Called for each page of a store that yields nothing before the last one. */
+  /** Called for each page, because a page may yield no object. */
   readonly onResponse?: (() => void) | undefined;
 }
 
@@ -159,6 +159,8 @@ export interface Store {
   readonly versions?: Versions | undefined;
   /** The configuration forbids deletions. */
   readonly isAppendOnly?: boolean | undefined;
+  /** Aborts once a report has stopped waiting for this store: see idle-timeout.ts. */
+  readonly lateSignal?: AbortSignal | undefined;
 
   /**
    * Creates `spoolDirectory`. Only the store may do that, because it knows whether its disk is mounted.

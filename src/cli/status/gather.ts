@@ -3,7 +3,7 @@ import { type LastListing, readLastListing } from '../../backup/inventory/last-l
 import type { Listing } from '../../backup/inventory/losses.ts';
 import { assessStored } from '../../backup/succession/with-catalog.ts';
 import { withSuccessions } from '../../catalog/assemble.ts';
-import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
+import { loadCatalog } from '../../catalog/load.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import { identifyOwnerForReport } from '../../changes/probe-owner.ts';
 import type { ClusterConfig } from '../../config/types.ts';
@@ -14,6 +14,7 @@ import { gatherBackupFacts, type GatheredBackups } from '../../doctor/backups/ga
 import { hiddenBackupsFinding } from '../../doctor/backups/hidden-backups.ts';
 import { findWritesLeftBehind } from '../../doctor/backups/left-behind.ts';
 import { evaluateDisks, type MemberDisks, readMemberDisks } from '../../doctor/disks.ts';
+import type { InterimReport } from '../../doctor/interim-report.ts';
 import { type DrillObstacle, findDrillObstacle } from '../../drill/requirements.ts';
 import { readHolders, type WorkReport } from '../../doctor/holders.ts';
 import { examineHost, type HostReport } from '../../doctor/host/examine.ts';
@@ -86,9 +87,9 @@ interface Responses extends Pick<StatusFacts, 'cluster' | 'host' | 'disks' | 'ma
   readonly listing: StoreListing | UnlistedStores;
 }
 
-export async function gatherStatus(invocation: StatusInvocation, cluster: ClusterConfig): Promise<StatusFacts> {
+export async function gatherStatus(invocation: StatusInvocation, cluster: ClusterConfig, interim: InterimReport): Promise<StatusFacts> {
   const { context } = invocation;
-  const responses = await queryMembersAndStores(invocation, cluster);
+  const responses = await queryMembersAndStores(invocation, cluster, interim);
   const nowMs = context.now().getTime();
   const etcd = await examineEtcd(responses, context);
   const stores = await reviewStores(responses, etcd, context);
@@ -124,7 +125,7 @@ function unreadableFindings(error: Error): Finding[] {
 }
 
 /** All parts share one probe and one listing, so that each member and each store is queried only once. */
-async function queryMembersAndStores(invocation: StatusInvocation, cluster: ClusterConfig): Promise<Responses> {
+async function queryMembersAndStores(invocation: StatusInvocation, cluster: ClusterConfig, interim: InterimReport): Promise<Responses> {
   const { loaded, context, options } = invocation;
   const { signal, logger } = context;
   const probedAtMs = context.now().getTime();
@@ -138,10 +139,13 @@ async function queryMembersAndStores(invocation: StatusInvocation, cluster: Clus
   // Maintenance may finish before it awaits the backups. The listing reports the failure.
   catalog?.catch(() => undefined);
 
+  // The write probe changes no key: it lists the alarms, which passes through the raft log like a write.
+  const probingWrites = probing.then((probed) => probeWrites(accessOf(cluster), probed, signal)).catch(asError);
+  const examining = optionalView.then((probed) => examineHost(cluster, probed, () => catalog, signal));
+
   const [view, host, disks, maintenance, listing, work, patroni] = await Promise.all([
-    // The write probe changes no key: it lists the alarms, which passes through the raft log like a write.
-    probing.then((probed) => probeWrites(accessOf(cluster), probed, signal)).catch(asError),
-    optionalView.then((probed) => examineHost(cluster, probed, () => catalog, signal)),
+    interim.addProbe(probingWrites),
+    interim.addHost(examining),
     optionalView.then((probed) => readMemberDisks(cluster, probed, context)),
     probing.then((probed) => reportMaintenance(cluster, context, { view: probed, catalog })).catch(asError),
     pendingListing?.catch((error: unknown): UnlistedStores => ({ kind: 'unreadable', error: asError(error) })),
@@ -158,7 +162,7 @@ async function listStores(invocation: StatusInvocation, cluster: ClusterConfig):
   const last = await readLastListing(cluster, context);
   return withStores(loaded.config, cluster.backup.stores, context.logger, async (stores) => {
     const name = loaded.config.file === undefined ? (await resolveCluster(invocation, stores)).cluster : cluster.name;
-    const catalog = await loadCatalog(stores, name, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS });
+    const catalog = await loadCatalog(stores, name, context);
     const [listed, hidden] = await Promise.all([readChangesAndBases(stores, catalog, context), findHidden(invocation, stores, catalog)]);
     return { kind: 'listed', ...listed, last, hidden: hidden.map(hiddenBackupsFinding) };
   });

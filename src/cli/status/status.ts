@@ -1,8 +1,10 @@
 /** Implements `status`, for one cluster and for the overview of all clusters. */
 import type { LoadedConfig } from '../../config/load/load.ts';
+import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { assessCluster, clusterFaults, faultOf, type Assessment, type Fault } from '../../doctor/assessment/assess.ts';
 import { idleDirectoriesOf } from '../../doctor/assessment/backups.ts';
+import { type InterimReport, withReportDeadlines } from '../../doctor/interim-report.ts';
 import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
 import { verdictOf, worst } from '../../doctor/report.ts';
 import { WardenError } from '../../errors.ts';
@@ -24,8 +26,13 @@ import { readDaemonView } from './schedule.ts';
 export async function status(invocation: StatusInvocation): Promise<CommandResult> {
   const { loaded, context, options } = invocation;
   if (options.watched === true || isOnlyWatched(loaded)) return (await import('./watched.ts')).watchedStatus(invocation);
+  const cluster = clusterOf(loaded.config, chosenCluster(loaded));
+  return withReportDeadlines(cluster, context, (interim) => clusterStatus(invocation, cluster, interim));
+}
 
-  const facts = await gatherStatus(invocation, clusterOf(loaded.config, chosenCluster(loaded)));
+async function clusterStatus(invocation: StatusInvocation, cluster: ClusterConfig, interim: InterimReport): Promise<CommandResult> {
+  const { loaded, context } = invocation;
+  const facts = await gatherStatus(invocation, cluster, interim);
   const assessment = assessCluster(clusterFactsOf(facts), facts.nowMs);
   const report: StatusReport = {
     ...facts,

@@ -190,6 +190,7 @@ export class ClusterController {
         if (observation !== undefined) this.#cuts.onObservation(observation);
         this.#leaders.observe(view);
         this.#succession.onView(view);
+        this.#doctorRuns.onView(view);
       },
     });
   }

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { clusterConfig, fakeContext, settle, inventoryResult } from '../../../test/support/daemon-fakes.ts';
+import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
+import { uncheckedCodesOf } from '../../doctor/assessment/unchecked.ts';
 import { WardenError } from '../../errors.ts';
 import type { StoredBackups } from './post-backup/stored-backups.ts';
 import { DoctorSchedule } from './doctor-schedule.ts';
@@ -82,6 +84,23 @@ describe('scheduled doctor runs', () => {
     expect(it.tick(START + 2000, listed)).toBe(START + 1000 + MINUTE);
     it.tick(START + 1000 + MINUTE, listed);
     expect(jobs.started).toHaveLength(3);
+  });
+
+  test.each([
+    ['are repeated once etcd has returned', 1, 2],
+    ['are repeated only a few times if they keep missing a cluster that responds', Infinity, 4],
+    ['are not repeated if they had a result', 0, 1],
+  ])('%s', async (_, runsWithoutEtcd, expectedRuns) => {
+    const { it, jobs } = doctorSchedule();
+    for (let probes = 0; probes < 7; probes += 1) {
+      it.tick(START + probes * MINUTE, listed);
+      await settle();
+      const unprobed = jobs.started.length <= runsWithoutEtcd ? uncheckedCodesOf(undefined) : [];
+      jobs.started.at(-1)!.resolve({ ...doctorResult(), unprobed });
+      await settle();
+      it.onView(clusterViewOf([memberView(1n)]));
+    }
+    expect(jobs.started).toHaveLength(expectedRuns);
   });
 
   test('do not wait for a store that hangs', async () => {

@@ -3,8 +3,10 @@
  * and its own status page. Standbys do it less often.
  */
 import type { ClusterConfig } from '../../config/types.ts';
+import { uncheckedCodesOf } from '../../doctor/assessment/unchecked.ts';
 import type { DoctorRun, Finding, DoctorState } from '../../doctor/types.ts';
 import { WardenError, withRetryNote } from '../../errors.ts';
+import type { ClusterView } from '../../etcd/types.ts';
 import { findingTextOf, isWorseForm } from '../../telemetry/findings/findings.ts';
 import { awaitsAcceptance, type StoredBackups } from './post-backup/stored-backups.ts';
 import type { ClusterContext } from './context.ts';
@@ -18,6 +20,8 @@ const INVENTORY_WAIT_MS = 60_000;
 const STANDBY_INTERVAL_MS = 60 * 60_000;
 /** An operator is probably working on a cause on this host, so the finding must follow quickly. */
 const CAUSE_INTERVAL_MS = 60_000;
+/** Limits the extra runs between two scheduled ones, in case the doctor keeps seeing less than the daemon's probe. */
+const MAX_REPEATS = 3;
 
 export class DoctorSchedule {
   readonly #context: ClusterContext;
@@ -30,6 +34,8 @@ export class DoctorSchedule {
   /** The alarms last seen. Only a doctor run can determine how to clear them. */
   #alarms = '';
   #runSoon = false;
+  #isRunning = false;
+  #repeats = 0;
   #awaitedAcceptance = false;
   /** The message of the last failure, which is logged once. */
   #failure: string | undefined;
@@ -68,6 +74,17 @@ export class DoctorSchedule {
     this.#context.wake();
   }
 
+  /** Repeats the checks that had no result, once etcd responds better than it did in the last run. */
+  onView(view: ClusterView): void {
+    if (this.#isRunning || this.#runSoon || this.#repeats >= MAX_REPEATS) return;
+    const stillUnprobed = uncheckedCodesOf(view);
+    const canCheckMore = this.#last?.unprobed?.some((code) => !stillUnprobed.includes(code)) === true;
+    if (!canCheckMore && this.#failure === undefined) return;
+    this.#repeats += 1;
+    this.#runSoon = true;
+    this.#context.wake();
+  }
+
   /** Undefined if the last doctor run failed, so that earlier findings do not appear current. */
   get last(): DoctorRun | undefined {
     return this.#last;
@@ -80,6 +97,7 @@ export class DoctorSchedule {
     this.#awaitedAcceptance = awaitsAcceptance(stored);
     const nextMs = this.#work.tick(nowMs, (slotMs = -Infinity) => {
       if (!this.#isDue(nowMs, slotMs, stored.inventory !== undefined || !this.#config.backup.enabled)) return undefined;
+      if (!this.#runSoon) this.#repeats = 0;
       this.#startedMs = nowMs;
       this.#runSoon = false;
       return () => this.#runDoctor(stored.newest?.id);
@@ -112,7 +130,9 @@ export class DoctorSchedule {
     const cluster = this.#config.name;
     const epoch = this.#epoch;
     const request = { cluster, newestBackup, memory: this.#state };
+    this.#isRunning = true;
     const doctorRun = await queue.submit({ kind: 'doctor', request }).done;
+    this.#isRunning = false;
     if (epoch !== this.#epoch) return;
     if (doctorRun instanceof WardenError) {
       if (doctorRun.code === 'interrupted') return;
@@ -130,6 +150,7 @@ export class DoctorSchedule {
     for (const gap of memberGapsIn(doctorRun).filter((each) => !known.includes(each))) logger.warn({ gap }, 'doctor: not measured');
     this.#failure = undefined;
     this.#last = doctorRun;
+    if (doctorRun.unprobed?.length === 0) this.#repeats = 0;
     this.#state = doctorRun.memory;
     recordDoctorRun(metrics, cluster, doctorRun);
   }

@@ -100,5 +100,8 @@ export async function collectDataFacts(
   const recorded = found && proofHistory(found.catalog, currentGeneration(found.catalog.generations)?.id).disagreement;
   // Diverged members have no common revision at which their hashes could be compared.
   if (view.divergence !== undefined || evaluateMemberData({ view, recorded }).kind !== 'unknown') return { recorded };
-  return { recorded, hashes: await compareHashes(view, { access, context }) };
+  // The finding stands without the hashes, which a slow member may not deliver.
+  const hashes = await compareHashes(view, { access, context }).catch(() => undefined);
+  context.signal.throwIfAborted();
+  return { recorded, hashes };
 }

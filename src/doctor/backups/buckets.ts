@@ -8,7 +8,9 @@ import { SETTINGS_PERMISSION } from '../../store/s3/google/hints.ts';
 import { fetchFateOfOldVersions, fetchSettings } from '../../store/s3/google/settings.ts';
 import { lifecycleRequest, removesOldVersions } from '../../store/s3/lifecycle.ts';
 import { hasInvalidBody } from '../../store/s3/query-setting.ts';
+import { STORE_IDLE_TIMEOUT_MS } from '../../store/idle-timeout.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import { raceTimeout } from '../../util/timeouts.ts';
 import type { BucketFacts } from './old-versions.ts';
 
 /** `none` means that there is no such configuration, and `unsupported` that the server does not implement the request. */
@@ -19,8 +21,10 @@ export async function queryBucket(config: BucketConfig, { logger, signal }: { lo
   const gaps: string[] = [];
   let bucket: Bucket | undefined;
   try {
-    bucket = openBucket(config, { logger });
-    return await (config.type === 'gs' ? fetchGoogleBucketFacts(bucket, signal) : fetchBucketFacts(bucket, gaps, signal));
+    const opened = (bucket = openBucket(config, { logger }));
+    return await raceTimeout(STORE_IDLE_TIMEOUT_MS, signal, (limited) =>
+      config.type === 'gs' ? fetchGoogleBucketFacts(opened, limited) : fetchBucketFacts(opened, gaps, limited),
+    );
   } catch (error) {
     signal.throwIfAborted();
     return {

@@ -25,6 +25,7 @@ import { withNextBackupHeadroom } from '../../platform/headroom/rule.ts';
 import type { WantedCluster } from '../../platform/instances/match.ts';
 import { findDataDirOnSameDevice } from '../../platform/shared-device.ts';
 import { STEPS, testStores } from '../../store/connection-test.ts';
+import { isLate } from '../../store/idle-timeout.ts';
 import { findMixedOwners } from '../../store/local/owners.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
@@ -80,27 +81,27 @@ async function checkBackups(
   const { facts, inventory, notes } = await gatherBackupFacts(sources, context);
   const nowMs = context.now().getTime();
   const assessment = assessBackups(facts, nowMs);
+  const missingRole = await checkRootRole(checkContext);
 
   const listed = new Set(inventory.stores.filter(({ error }) => error === undefined).map(({ store }) => store));
-  if (listed.size === 0) return nothingListed(inventory);
+  if (listed.size === 0) return nothingListed(inventory, stores, [...missingRole, ...(facts.serviceFailures ?? [])]);
+  const responsive = stores.filter((store) => listed.has(store.name) && !isLate(store));
   const settings = await inspectStoreSettings(
     checkContext,
-    configured.filter(({ name }) => listed.has(name)),
+    configured.filter(({ name }) => responsive.some((store) => store.name === name)),
     // Without a configuration file, only the backups provide the cluster name.
     context.config.file === undefined && catalog.backups.length === 0 ? undefined : catalog.cluster,
   );
   const writeTests = await Promise.all(
-    stores
-      .filter(({ name }) => listed.has(name))
-      .map((store) =>
-        withNextBackupHeadroom(context.config, catalog.cluster, { expectedBytes: inventory.newest?.storedBytes ?? 0 }, () =>
-          testStore(store, settings.buckets.get(store.name), inventory, context),
-        ),
+    responsive.map((store) =>
+      withNextBackupHeadroom(context.config, catalog.cluster, { expectedBytes: inventory.newest?.storedBytes ?? 0 }, () =>
+        testStore(store, settings.buckets.get(store.name), inventory, context),
       ),
+    ),
   );
-  const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full');
+  const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full').catch(asError);
+  context.signal.throwIfAborted();
   const copyFacts = await readCopyFacts(checkContext, catalog, facts);
-  const missingRole = await checkRootRole(checkContext);
   const unmanaged = await findUnmanagedData(stores, catalog, context, view && hex(view.clusterId));
   // The newest backup warns of the same store, but this host has just checked it.
   const isEphemeral = ({ code }: Finding): boolean => code === 'store-ephemeral';
@@ -115,13 +116,18 @@ async function checkBackups(
       ...settings.notes,
     ].join('; '),
     findings: [
-      ...leftBehind,
+      ...(leftBehind instanceof Error ? [] : leftBehind),
       ...missingRole,
       ...withDueCopies(withoutRunningUploads(assessed, copyFacts, nowMs), evaluateDueCopies(copyFacts, nowMs)),
       ...writeTests.flatMap(({ finding }) => finding ?? []),
       ...settings.findings,
     ],
-    gaps: [...settings.gaps, ...writeTests.flatMap(({ gap }) => gap ?? [])],
+    gaps: [
+      ...settings.gaps,
+      ...writeTests.flatMap(({ gap }) => gap ?? []),
+      ...(leftBehind instanceof Error ? [`whether the cluster has all writes of its backups: ${leftBehind.message}`] : []),
+      ...stores.filter((store) => listed.has(store.name) && isLate(store)).map(({ name }) => `store ${name}, which has stopped responding`),
+    ],
   });
   return { ...report, notes: unmanaged.map(({ message }) => message) };
 }
@@ -132,14 +138,23 @@ async function readCopyFacts({ cluster, context }: CheckContext, catalog: Catalo
   return { ...facts, ...onHost, catalog, areNamesConfigured: context.config.file !== undefined };
 }
 
-/** Backups may well exist, but the next one cannot be stored anywhere. */
-function nothingListed({ stores }: BackupInventory): CheckReport {
-  const findings = stores.flatMap(({ store, error }): Finding[] => {
+/**
+ * Backups may well exist, but the next one cannot be stored anywhere. A store that is only late may still accept it.
+ * @param known the findings that need no store
+ */
+function nothingListed(inventory: BackupInventory, stores: readonly Store[], known: readonly Finding[]): CheckReport {
+  const late = stores.filter(isLate).map(({ name }) => name);
+  const findings = inventory.stores.flatMap(({ store, error }): Finding[] => {
     if (error === undefined) return [];
-    const code = error.code === 'store-missing' ? 'store-missing' : 'store-refuses';
+    const failure = error.code === 'store-missing' ? 'store-missing' : 'store-refuses';
+    const code = late.includes(store) ? 'backups-unknown' : failure;
     return [{ code, subject: store, measured: `store ${store} cannot be listed: ${failureText(error)}` }];
   });
-  return reportOf('backups', { measured: 'unknown', findings, gaps: ['the backups, because no store can be listed'] });
+  return reportOf('backups', {
+    measured: 'unknown',
+    findings: [...findings, ...known],
+    gaps: ['the backups, because no store can be listed'],
+  });
 }
 
 /** With Object Lock, a test object could remain for years, so the last backup serves as the write test. */

@@ -17,6 +17,7 @@ import { orUndefined } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';
+import { probedAlarm } from '../assessment/alarms.ts';
 import {
   evaluateQuota,
   forecastText,
@@ -28,6 +29,7 @@ import {
   warningFinding,
 } from '../quota/evaluate.ts';
 import { quotaFacts } from '../quota/facts.ts';
+import { evaluateProbedQuota } from '../quota/probed.ts';
 import type { Contents, QuotaFacts, QuotaFinding, WardenStep } from '../quota/types.ts';
 import { reportOf } from '../report.ts';
 import { wardenCommand } from '../rolling/command-builders.ts';
@@ -38,15 +40,15 @@ import type { CheckContext, CheckReport, DoctorCheck, Finding } from '../types.t
 export const quota: DoctorCheck = { name: 'quota', run };
 
 async function run(checkContext: CheckContext): Promise<CheckReport> {
-  const { context, cluster, by } = checkContext;
+  const { context, cluster, by, view } = checkContext;
   const catalog = loadQuotaCatalog(checkContext);
   let report: MaintenanceReport;
   try {
     report = await checkContext.maintenance();
   } catch (error) {
     context.signal.throwIfAborted();
-    const gap = `the database sizes of the members: ${asError(error).message}`;
-    const unknown = reportOf('quota', { measured: 'the database sizes are unknown', findings: [], gaps: [gap] });
+    const gap = `what uses the space, and what maintenance would do: ${asError(error).message}`;
+    const unknown = reportOf('quota', { ...evaluateProbedQuota(view), gaps: [gap] });
     return { ...unknown, unchecked: codesNeeding('database-sizes') };
   }
   const { state } = report.observation;
@@ -58,13 +60,15 @@ async function run(checkContext: CheckContext): Promise<CheckReport> {
   const isInDanger = evaluateQuota(known).some(({ code }) => IN_DANGER.has(code));
   const allFacts = { ...known, writer: isInDanger ? await describeLargestWriter(checkContext, state) : undefined };
   const findings = await Promise.all(evaluateQuota(allFacts).map((finding) => withSteps(finding, checkContext)));
+  // A member may have reported its alarm, and then been too slow for the further calls.
+  const alarm = findings.some(({ code }) => code === 'no-space') ? [] : probedAlarm('NOSPACE', view);
   const warnings = (facts.warnings ?? []).map(warningFinding);
   const aboveDisk = by === 'operator' ? quotasAboveDisk(state) : [];
   const gaps = gapsOf(allFacts);
   // A gap fails `doctor --strict`, so an assumed quota is one only if the database is near it.
   const caveats = gaps.length > 0 ? [] : caveatTexts(report.observation.caveats);
   const measured = [measuredText(allFacts, by), ...caveats].join('; ');
-  return reportOf('quota', { measured, findings: [...findings, ...warnings, ...aboveDisk], gaps });
+  return reportOf('quota', { measured, findings: [...alarm, ...findings, ...warnings, ...aboveDisk], gaps });
 }
 
 async function describeLargestWriter(checkContext: CheckContext, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {

@@ -15,7 +15,11 @@ const MAX_EMPTY_PAGES = 1_000;
 const MAX_REPEATS = 3;
 
 /** Sorts each page, and retries a page that repeats earlier objects. */
-export async function* listObjects(bucket: Bucket, prefix: string, { startAfter = '', signal }: ListOptions): AsyncGenerator<ObjectInfo> {
+export async function* listObjects(
+  bucket: Bucket,
+  prefix: string,
+  { startAfter = '', signal, onResponse }: ListOptions,
+): AsyncGenerator<ObjectInfo> {
   const fullPrefix = bucket.prefix + validPrefix(prefix);
   // Garage lists nothing if StartAfter lies before the prefix.
   const after = compareKeys(startAfter, prefix) < 0 || startAfter === '' ? '' : bucket.prefix + startAfter;
@@ -33,6 +37,7 @@ export async function* listObjects(bucket: Bucket, prefix: string, { startAfter 
     const command = new ListObjectsV2Command(input);
     const taken = takeEntries(command, 'Contents');
     const page = await bucket.call('LIST', (send) => send(command), { signal });
+    onResponse?.();
     const isLast = page.IsTruncated !== true;
     // Some servers ignore StartAfter.
     const objects = sorted([...taken, ...(page.Contents ?? [])], bucket, fullPrefix).filter(({ full }) => compareKeys(full, after) > 0);
