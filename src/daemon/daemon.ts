@@ -352,6 +352,7 @@ class Daemon {
       );
     }
     this.#queue.setHeavyLimit(daemon.heavyJobs);
+    this.#queue.setStores(config);
     this.#disks.configure(config.stores);
     await this.#discovery.configure(config);
     await this.#scheduler.apply(config, this.#options.lastFileDigest?.());

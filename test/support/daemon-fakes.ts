@@ -8,6 +8,7 @@ import type { ClusterContext } from '../../src/daemon/cluster/context.ts';
 import { ClusterController, type ClusterStatus } from '../../src/daemon/cluster/controller.ts';
 import { JobQueue } from '../../src/daemon/jobs/queue.ts';
 import type { JobRequest, JobResult, JobKind } from '../../src/daemon/jobs/registry.ts';
+import type { StoreWait } from '../../src/daemon/jobs/store-wait.ts';
 import { type ElectionState, type LeadershipState, NO_CANDIDACY } from '../../src/daemon/cluster/leader-election.ts';
 import type { BackupInventory } from '../../src/backup/inventory/inventory.ts';
 import { WardenError } from '../../src/errors.ts';
@@ -70,6 +71,8 @@ export interface FakeJob {
   progress(event: ProgressEvent): void;
   /** Reports that the job is blocked on a hung disk. */
   stuck(): void;
+  /** Reports that the job only waits for stores, or no longer does. */
+  waits(wait: StoreWait | undefined): void;
   resolve(result: unknown): void;
   reject(error: Error): void;
 }
@@ -82,11 +85,26 @@ export function fakeJobs(auto: (job: JobRequest) => unknown = () => undefined) {
   const started: FakeJob[] = [];
   const run = (
     job: JobRequest,
-    hooks: { signal: AbortSignal; yieldSignal?: AbortSignal; progress?: (event: ProgressEvent) => void; stuck?: () => void },
+    hooks: {
+      signal: AbortSignal;
+      yieldSignal?: AbortSignal;
+      progress?: (event: ProgressEvent) => void;
+      stuck?: () => void;
+      waits?: (wait: StoreWait | undefined) => void;
+    },
   ): Promise<unknown> => {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const { signal, yieldSignal = signal } = hooks;
-    started.push({ job, signal, yieldSignal, progress: (event) => hooks.progress?.(event), stuck: () => hooks.stuck?.(), resolve, reject });
+    started.push({
+      job,
+      signal,
+      yieldSignal,
+      progress: (event) => hooks.progress?.(event),
+      stuck: () => hooks.stuck?.(),
+      waits: (wait) => hooks.waits?.(wait),
+      resolve,
+      reject,
+    });
     hooks.signal.addEventListener('abort', () => reject(hooks.signal.reason as Error), { once: true });
     try {
       const result = auto(job);
@@ -204,6 +222,7 @@ export async function runCluster(
   return {
     runner,
     clock,
+    queue,
     jobs,
     lines,
     logged,

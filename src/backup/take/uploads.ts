@@ -1,6 +1,7 @@
 /** Uploads a spool to the stores while it grows. Then writes the manifest, or removes what a failed backup has uploaded. */
 import { isPublished } from '../../catalog/removal/remove.ts';
 import type { ProgressEvent } from '../../context.ts';
+import { awaitStore } from '../../disk/awaited-stores.ts';
 import { currentWorkingStores } from '../../disk/disk-timeout.ts';
 import { asError, errorDetails, type ErrorDetails } from '../../errors.ts';
 import { encodeManifest } from '../../format/manifest.ts';
@@ -55,6 +56,8 @@ export class SpoolUploads {
     const options = { signal, accepted: this.#accepted.promise, yieldsUntil: this.#proofEnded.promise, onProgress };
     const uploading = upload(store, this.#context, this.#spool, options);
     this.#started.push(uploading);
+    // The backup waits for the store also between two requests, as under `maxRate`.
+    void this.#proofEnded.promise.then(() => awaitStore(store.name, uploading));
     return uploading;
   }
 

@@ -172,6 +172,23 @@ describe('the backup schedule', () => {
     expect(slotsOf(jobs)).toEqual(['12:00', '15:00']);
   });
 
+  test('gives a skipped slot its own attempts if the backup that ran across it fails', async () => {
+    const { clock, jobs } = await run();
+    await clock.advance(HOUR + MINUTE);
+    jobs.backups()[0]!.reject(new WardenError('job-crashed', 'killed'));
+    await clock.advance(1000);
+    jobs.backups()[1]!.reject(new WardenError('job-crashed', 'killed'));
+    await clock.advance(5 * MINUTE);
+    expect(slotsOf(jobs)).toEqual(['12:00', '13:00', '13:00']);
+  });
+
+  test('says that a backup waits in the queue, and for what', async () => {
+    const { clock, queue, lines } = await run();
+    queue.submit({ kind: 'backup', request: { cluster: 'other', acceptCluster: false, onNewGeneration: 'open' } });
+    await clock.advance(2 * MINUTE);
+    expect(JSON.stringify(lines)).toContain('queued behind the backup of other');
+  });
+
   test('reports a full disk until a backup succeeds', async () => {
     const { clock, jobs, metric } = await run({ config: clusterConfig({ backup: { retries: 0 } }) });
     await clock.advance(MINUTE);

@@ -38,6 +38,8 @@ export interface ScheduleStatus {
   readonly running: { readonly slotMs: number; readonly attempt: number; readonly sinceMs: number } | undefined;
   /** A backup is running or about to start, also one that no slot has asked for. */
   readonly isBackingUp?: boolean;
+  /** The backup waits for other jobs. */
+  readonly isQueued?: boolean;
   readonly lastSuccessMs?: number | undefined;
   /** When any daemon last stored a scheduled backup. Known only with several daemons. */
   readonly lastServedMs?: number | undefined;
@@ -60,6 +62,8 @@ const UNSCHEDULED_TIMEOUT_MS = 60 * 60_000;
 /** On shutdown, the daemon waits this long for the heartbeat of the last backup. */
 const SHUTDOWN_HEARTBEAT_TIMEOUT_MS = 3_000;
 const MAX_FAILURE_TIMES = 10;
+/** A shorter time in the queue is not worth a log line. */
+const LONG_QUEUE_TIME_MS = 10_000;
 
 interface ActiveBackup {
   readonly job: Submitted<'backup'>;
@@ -71,6 +75,8 @@ interface SlotRun {
   readonly slotMs: number;
   readonly sinceMs: number;
   attempt: number;
+  /** The last slot that was skipped because of this run. */
+  skippedMs?: number | undefined;
 }
 
 export class BackupSchedule {
@@ -169,6 +175,7 @@ export class BackupSchedule {
     });
     this.#state = decision.state;
     this.#recordMetrics(decision, this.#slots, nowMs);
+    if (decision.skipped > 0 && this.#run !== undefined) this.#run.skippedMs = decision.state.lastDueMs;
     const isLeftToOthers = decision.standbySlots > 0 && leadership() !== undefined;
     if (isLeftToOthers) this.#notePause(decision.state.lastDueMs ?? nowMs);
     if (decision.start !== undefined) this.#startSlot(decision.start);
@@ -224,8 +231,9 @@ export class BackupSchedule {
     return {
       maxAgeMs: this.#config.backup.maxAgeMs,
       nextSlotMs: clockIsSet(nowMs) ? this.#slots?.next(nowMs) : undefined,
-      running: this.#run && { ...this.#run },
+      running: this.#run && { slotMs: this.#run.slotMs, attempt: this.#run.attempt, sinceMs: this.#run.sinceMs },
       isBackingUp: this.isBusy,
+      isQueued: this.#active !== undefined && this.#context.queue.get(this.#active.job.id)?.state === 'queued',
       lastSuccessMs: this.#lastSuccessMs,
       lastServedMs: this.#context.lastServedMs(),
       consecutiveFailures: this.#failures,
@@ -271,11 +279,19 @@ export class BackupSchedule {
         this.#run = undefined;
         // The daemon was stopped during the backup, and will take it after the restart.
         if (stopping.aborted && !this.#isServed(slotMs) && this.#slots !== undefined)
-          this.#state = withoutSlot(this.#state, this.#slots, slotMs);
+          this.#state = withoutSlot(this.#state, this.#slots, run.skippedMs ?? slotMs);
+        if (run.skippedMs !== undefined && this.#mustMakeUp(run.skippedMs)) this.#startSlot(run.skippedMs);
         this.#save();
         postBackupTasks.start();
         wake();
       });
+  }
+
+  /** A slot is skipped in favor of the running backup. If that fails, the slot gets its own attempts after all. */
+  #mustMakeUp(skippedMs: number): boolean {
+    const { leadership, stopping } = this.#context;
+    const isOnDuty = !stopping.aborted && this.#config.backup.enabled && this.#slots !== undefined && isActive(leadership());
+    return isOnDuty && this.hasFailed && !this.#isServed(skippedMs);
   }
 
   /** Takes the backup for a slot, and retries failed attempts until the next slot. */
@@ -289,6 +305,7 @@ export class BackupSchedule {
       const error = await backup.error;
       const { retries, retryDelayMs: firstMs } = this.#config.backup;
       if (error === undefined || stopping.aborted || NON_RETRYABLE_CODES.has(error.code)) return;
+      if (run.skippedMs !== undefined) return;
       if (run.attempt > retries) {
         logger.error({ slot, attempts: run.attempt, error }, 'no scheduled backup was taken: all attempts failed');
         return;
@@ -350,7 +367,15 @@ export class BackupSchedule {
       return undefined;
     });
     this.#active = { job, error };
+    if (queue.get(job.id)?.state === 'queued') void this.#logLongQueueTime(job.id);
     return this.#active;
+  }
+
+  async #logLongQueueTime(jobId: string): Promise<void> {
+    const { clock, logger, queue, stopping } = this.#context;
+    await clock.sleep(LONG_QUEUE_TIME_MS, stopping);
+    const job = queue.get(jobId);
+    if (job?.state === 'queued') logger.info({ reason: job.progress?.message }, 'the backup waits in the queue');
   }
 
   #isServedByAnyDaemonSince(sinceMs: number): boolean {

@@ -13,8 +13,9 @@ import { MEMORY_FLAGS } from '../../util/runtime/memory-flags.ts';
 import { CHILD_MAIN } from '../child-main-path.ts';
 import { BUILD_ID } from './build-id.ts';
 import type { HungDisk } from './hung-disks.ts';
-import { type JobKind, type JobRequest, NO_CLUSTER } from './registry.ts';
+import { type JobKind, jobNameOf, type JobRequest, NO_CLUSTER } from './registry.ts';
 import type { ChildMessage, ParentMessage } from './serve-job.ts';
+import type { StoreWait } from './store-wait.ts';
 
 export interface ChildOptions {
   readonly job: JobRequest;
@@ -26,6 +27,7 @@ export interface ChildOptions {
   readonly progress: (event: ProgressEvent) => void;
   readonly started?: ((pid: number) => void) | undefined;
   readonly alive?: () => void;
+  readonly waits?: (wait: StoreWait | undefined) => void;
   readonly signal: AbortSignal;
   /** Signals to the job that other jobs are waiting for it. */
   readonly yieldSignal?: AbortSignal;
@@ -193,10 +195,11 @@ function awaitResult(
 /** Handles one message from the job. @returns the job's outcome, if this is its last message */
 export function handleChildMessage(
   message: Exclude<ChildMessage, { readonly type: 'from' }>,
-  { logger, progress, alive }: Pick<ChildOptions, 'logger' | 'progress' | 'alive'>,
+  { logger, progress, alive, waits }: Pick<ChildOptions, 'logger' | 'progress' | 'alive' | 'waits'>,
 ): { readonly result: unknown } | { readonly error: WardenError } | undefined {
   alive?.();
   if (message.type === 'progress') progress(message.event);
+  else if (message.type === 'waits') waits?.(message.wait);
   else if (message.type === 'log') logger[message.level](message.fields, message.message);
   else return message.type === 'result' ? { result: message.result } : { error: errorFrom(message) };
   return undefined;
@@ -230,22 +233,8 @@ export function interrupted(job: JobRequest): WardenError {
   return new WardenError('interrupted', `${describeJob(job)} was stopped`);
 }
 
-/** Names for messages. The kinds themselves are metric labels and API values, so they cannot change. */
-const JOB_NAMES: Partial<Record<JobKind, string>> = {
-  maintain: 'maintenance',
-  prove: 'proof',
-  survey: 'inventory',
-  others: 'cluster discovery',
-  record: 'change log recorder',
-  deliver: 'change log upload',
-  'verify-changes': 'change log verification',
-  join: 'change log join',
-  probe: 'disk probe',
-  succession: 'succession record',
-};
-
 export function describeJob({ kind, request: { cluster } }: JobRequest): string {
-  const job = `the ${JOB_NAMES[kind] ?? kind} job`;
+  const job = `the ${jobNameOf(kind)} job`;
   return cluster === NO_CLUSTER ? job : `${job} of ${clusterText(cluster)}`;
 }
 

@@ -169,7 +169,7 @@ export function disksOf(config: Pick<Config, 'stateDir'>, cluster: ClusterConfig
 
 export interface HostedJobOptions extends Pick<
   ChildOptions,
-  'job' | 'configuration' | 'logger' | 'progress' | 'alive' | 'signal' | 'isStalled' | 'onAbandoned'
+  'job' | 'configuration' | 'logger' | 'progress' | 'alive' | 'waits' | 'signal' | 'isStalled' | 'onAbandoned'
 > {
   /** How long the job may take to stop. After that, the whole process is terminated, along with its other jobs. */
   readonly stopMs: () => number;

@@ -4,14 +4,20 @@
  * Backups, maintenance and proofs lock their cluster in etcd, so they never run concurrently on one cluster. If several
  * are waiting, the backup starts first, because a late backup is worse than late maintenance. The exception is urgent
  * NOSPACE recovery of a cluster that accepts no writes.
+ *
+ * A job that only waits for a store gives up its slot, but keeps its process, so each lane allows only a few such jobs.
+ * While it has that many, the jobs that would wait for the same server stay in the queue, and leave the slots to the others.
  */
 import { randomUUID } from 'node:crypto';
 import type { ProgressEvent } from '../../context.ts';
 import { WardenError, asError, type ErrorCode } from '../../errors.ts';
 import { codeLabel, type Metrics } from '../../telemetry/metrics.ts';
 import type { Clock } from '../clock.ts';
+import { clusterText, storesText } from '../../util/names.ts';
 import { maximum } from '../../util/values.ts';
-import { JOBS, type JobRequest, type JobResult, type Lane, type JobKind } from './registry.ts';
+import { jobNameOf, JOBS, type JobRequest, type JobResult, type Lane, type JobKind } from './registry.ts';
+import { awaitedServersOf, serversOf, type StoreLayout } from './store-servers.ts';
+import type { StoreWait } from './store-wait.ts';
 
 export type Outcome = { readonly ok: true; readonly result: unknown } | { readonly ok: false; readonly error: WardenError };
 
@@ -41,6 +47,7 @@ export type JobExecutor = (
     progress: (event: ProgressEvent) => void;
     alive: () => void;
     stuck: () => void;
+    waits: (wait: StoreWait | undefined) => void;
   },
 ) => Promise<unknown>;
 
@@ -57,6 +64,8 @@ const MAX_OVERTAKES = 2;
 const SLOW_JOB_THRESHOLD_MS: Readonly<Partial<Record<Lane, number>>> = { light: 10_000, doctor: 60_000, copy: 5 * 60_000 };
 /** Limits the slow jobs per lane, because each one is a process. */
 const MAX_SLOW_JOBS = 3;
+/** Limits the backups that wait for a store without a slot. The shipped memory limit has room for two with a snapshot of 2 GiB. */
+const MAX_WAITING_BACKUPS = 2;
 
 /** A daemon that is stopping does not wait for these jobs: they are read-only or never finish. */
 const STOPPED_IMMEDIATELY: ReadonlySet<JobKind> = new Set<JobKind>(['doctor', 'others', 'record', 'succession']);
@@ -76,6 +85,9 @@ interface Entry extends Mutable<JobView> {
   aliveMs: number;
   /** The job is blocked on a disk, so other jobs get its slot. */
   isStuck: boolean;
+  wait: StoreWait | undefined;
+  /** The error of a job that the queue has stopped to free its slot. */
+  eviction: WardenError | undefined;
   readonly stop: AbortController;
   readonly yieldRequest: AbortController;
   readonly ended: AbortController;
@@ -107,9 +119,12 @@ export class JobQueue {
     unqueued: 0,
   };
   readonly #idle = Promise.withResolvers<void>();
+  readonly #maxWaitingBackups: number;
+  #layout: StoreLayout = { clusters: {}, stores: {} };
   #closed = false;
 
-  constructor(run: JobExecutor, clock: Clock, metrics: Metrics) {
+  constructor(run: JobExecutor, clock: Clock, metrics: Metrics, maxWaitingBackups = MAX_WAITING_BACKUPS) {
+    this.#maxWaitingBackups = maxWaitingBackups;
     this.#execute = run;
     this.#clock = clock;
     this.#metrics = metrics;
@@ -146,6 +161,8 @@ export class JobQueue {
       startedMs: 0,
       aliveMs: 0,
       isStuck: false,
+      wait: undefined,
+      eviction: undefined,
       stop: new AbortController(),
       yieldRequest: new AbortController(),
       ended: new AbortController(),
@@ -182,6 +199,11 @@ export class JobQueue {
     this.#update();
   }
 
+  setStores({ clusters, stores }: StoreLayout): void {
+    this.#layout = { clusters, stores };
+    this.#update();
+  }
+
   /** Drops the queued jobs, and resolves when no job is running anymore. */
   async close(): Promise<void> {
     this.#closed = true;
@@ -214,6 +236,7 @@ export class JobQueue {
   #update(): void {
     if (!this.#closed) this.#startWaiting();
     this.#preempt();
+    this.#explainQueuedBackups();
     this.#metrics.set('etcd_warden_jobs_running', {}, this.running);
     this.#metrics.set('etcd_warden_jobs_queued', {}, this.#inState('queued').length);
     if (this.#closed && this.running === 0) this.#idle.resolve();
@@ -222,45 +245,83 @@ export class JobQueue {
   #startWaiting(): void {
     // With many clusters, hundreds of jobs may be waiting, so full lanes are cached.
     const full = new Set<Lane>();
-    // The sort is stable, so jobs with the same order start in submission order.
-    for (const entry of this.#inState('queued').sort((a, b) => JOBS[a.kind].order - JOBS[b.kind].order)) {
+    const { unhindered, hindered } = this.#classifyQueued();
+    const ready = [...unhindered, ...hindered];
+    for (const entry of ready) {
       const { lane } = JOBS[entry.kind];
       if (!full.has(lane) && this.#slotsInUse(lane) >= this.#slots[lane]) full.add(lane);
-      if ((entry.urgent || !full.has(lane)) && !this.#mustWait(entry)) void this.#start(entry);
+      if ((entry.urgent || !full.has(lane)) && !this.#mustWait(entry, ready)) void this.#start(entry);
     }
   }
 
+  /**
+   * Returns the queued jobs in the order in which they start. A job is `hindered` if it would wait for a server that a
+   * running job of its lane already waits for. It is `held` if the lane also has no room for another waiting job.
+   */
+  #classifyQueued(): Record<'unhindered' | 'hindered' | 'held', Entry[]> {
+    // The sort is stable, so jobs with the same order start in submission order.
+    const queued = this.#inState('queued').sort((a, b) => JOBS[a.kind].order - JOBS[b.kind].order);
+    const waiting = Map.groupBy(
+      this.#inState('running').filter((entry) => this.#isWaiting(entry)),
+      ({ kind }) => JOBS[kind].lane,
+    );
+    const groups = Object.groupBy(queued, (entry) => {
+      const { lane } = JOBS[entry.kind];
+      const ahead = waiting.get(lane) ?? [];
+      if (ahead.length === 0 || !this.#wouldWaitLike(entry, ahead)) return 'unhindered';
+      return ahead.length < this.#maxWaitingIn(lane) ? 'hindered' : 'held';
+    });
+    return { unhindered: [], hindered: [], held: [], ...groups };
+  }
+
+  /** One working store is enough for a backup. The other jobs wait for each store. */
+  #wouldWaitLike({ kind, cluster }: Entry, waiting: readonly Entry[]): boolean {
+    const awaited = waiting.flatMap(({ wait }) => awaitedServersOf(wait, this.#layout));
+    const isAwaited = (server: string): boolean => awaited.includes(server);
+    const servers = serversOf(cluster, this.#layout);
+    return servers.some(isAwaited) && (kind !== 'backup' || servers.every(isAwaited));
+  }
+
   #slotsInUse(lane: Lane): number {
-    const running = this.#inState('running').filter(({ kind }) => JOBS[kind].lane === lane);
-    const bypassed = running.filter((entry) => entry.isStuck || this.#mayBeBypassed(entry)).length;
-    return running.length - (lane === 'backup' ? bypassed : Math.min(MAX_SLOW_JOBS, bypassed));
+    const running = this.#inState('running').filter((entry) => JOBS[entry.kind].lane === lane && needsSlot(entry));
+    const waiting = running.filter((entry) => this.#isWaiting(entry));
+    return running.length - Math.min(this.#maxWaitingIn(lane), waiting.length);
   }
 
-  /** Whether the next job in the lane may start although this job is still running. */
-  #mayBeBypassed({ kind, progress, startedMs }: Entry): boolean {
-    // A backup that is building its key index has released the lock and no longer needs a member.
-    if (kind === 'backup') return progress?.step === 'index';
-    return this.#clock.monotonicMs() - startedMs >= (SLOW_JOB_THRESHOLD_MS[JOBS[kind].lane] ?? Infinity);
+  #maxWaitingIn(lane: Lane): number {
+    return lane === 'backup' ? this.#maxWaitingBackups : MAX_SLOW_JOBS;
   }
 
-  /** Whether another job of the same cluster comes first. */
-  #mustWait({ kind, cluster, urgent }: Entry): boolean {
+  /** Whether a running job is taken to wait for a store. */
+  #isWaiting(entry: Entry): boolean {
+    const { kind, wait, isStuck, startedMs } = entry;
+    if (kind === 'backup') return needsSlot(entry) && wait !== undefined;
+    return isStuck || this.#clock.monotonicMs() - startedMs >= (SLOW_JOB_THRESHOLD_MS[JOBS[kind].lane] ?? Infinity);
+  }
+
+  /**
+   * Whether another job of the same cluster comes first.
+   * @param ready the queued jobs that are not held. A held backup must not keep its cluster from being maintained
+   */
+  #mustWait({ kind, cluster, urgent }: Entry, ready: readonly Entry[]): boolean {
     if (!JOBS[kind].exclusive) return false;
     // A round would plan with sizes that are about to change.
     const isCutting = (other: Entry): boolean => other.kind === 'trim' && other.cluster === cluster;
     if (kind === 'maintain' && !urgent && this.#inState('running').some(isCutting)) return true;
-    const conflicting = (state: JobView['state']): Entry[] =>
-      this.#inState(state).filter((other) => other.cluster === cluster && JOBS[other.kind].exclusive);
-    if (conflicting('running').some((other) => !this.#mayBeBypassed(other))) return true;
+    if (this.#inState('running').some((other) => locksCluster(other, cluster))) return true;
     if (kind === 'backup') return false;
-    return conflicting('queued').some((other) => other.kind === 'backup' && !(urgent && other.overtaken < MAX_OVERTAKES));
+    const backups = ready.filter((other) => other.state === 'queued' && other.kind === 'backup' && other.cluster === cluster);
+    return backups.some(({ overtaken }) => !urgent || overtaken >= MAX_OVERTAKES);
   }
 
   /** Cuts short the jobs that a backup or maintenance is waiting for. The daemon completes their work later. */
   #preempt(): void {
-    const queued = this.#inState('queued');
-    const backups = queued.filter(({ kind }) => kind === 'backup');
-    const noFreeSlot = backups.length > 0 && this.#slotsInUse('backup') >= this.#slots.backup;
+    const { unhindered, hindered, held } = this.#classifyQueued();
+    const queued = [...unhindered, ...hindered];
+    const backups = queued.filter(isBackup);
+    const isLaneFull = this.#slotsInUse('backup') >= this.#slots.backup;
+    const noFreeSlot = held.some(isBackup) || (backups.length > 0 && isLaneFull);
+    if (isLaneFull && unhindered.some(isBackup)) this.#evictStalledBackup();
     for (const { kind, cluster, yieldRequest, stop } of this.#inState('running')) {
       if (kind === 'backup' && (noFreeSlot || queued.some((other) => other.kind === 'maintain' && other.cluster === cluster)))
         yieldRequest.abort();
@@ -269,10 +330,37 @@ export class JobQueue {
     }
   }
 
+  /** If several servers hang, more backups wait than may do so without a slot. One of them then fails early. */
+  #evictStalledBackup(): void {
+    const waiting = this.#inState('running').filter((entry) => isBackup(entry) && this.#isWaiting(entry));
+    const isOneStopping = waiting.some(({ stop }) => stop.signal.aborted);
+    if (waiting.length <= this.#maxWaitingBackups || isOneStopping) return;
+    const stalled = waiting.filter(({ wait }) => wait?.isStalled === true);
+    // The last backup that waits for a server keeps the other backups to that server in the queue.
+    const isRedundant = (entry: Entry): boolean => this.#wouldWaitLike(entry, waiting.toSpliced(waiting.indexOf(entry), 1));
+    const evicted = stalled.findLast(isRedundant) ?? stalled[0];
+    if (evicted === undefined) return;
+    const message = `the backup got no response from ${awaitedStoresText(evicted)}, and was stopped for the backups of other clusters`;
+    evicted.eviction = new WardenError('store-unavailable', message, { hint: '`etcd-warden config check --connect` tests the stores' });
+    evicted.stop.abort(evicted.eviction);
+  }
+
+  /** The API, the status page and the log show this in place of the progress. */
+  #explainQueuedBackups(): void {
+    const running = this.#inState('running');
+    const ahead = running.filter((entry) => isBackup(entry) && needsSlot(entry));
+    for (const entry of this.#inState('queued').filter(isBackup)) {
+      const own = running.filter((other) => locksCluster(other, entry.cluster));
+      const others = (own.length > 0 ? own : ahead).map(runningJobText);
+      entry.progress = { step: 'queue', message: `queued behind ${others.join('; ')}` };
+    }
+  }
+
   async #start(entry: Entry): Promise<void> {
     const { job, stop, yieldRequest, ended } = entry;
     if (job === undefined) return;
     entry.state = 'running';
+    entry.progress = undefined;
     entry.startedAtMs = this.#clock.now();
     entry.startedMs = entry.aliveMs = this.#clock.monotonicMs();
     const slowThresholdMs = SLOW_JOB_THRESHOLD_MS[JOBS[entry.kind].lane];
@@ -296,9 +384,14 @@ export class JobQueue {
       yieldRequest.abort();
       this.#update();
     };
-    const outcome = await this.#execute(job, { signal: stop.signal, yieldSignal: yieldRequest.signal, progress, alive, stuck }).then(
+    const waits = (wait: StoreWait | undefined): void => {
+      entry.wait = wait;
+      this.#update();
+    };
+    const hooks = { signal: stop.signal, yieldSignal: yieldRequest.signal, progress, alive, stuck, waits };
+    const outcome = await this.#execute(job, hooks).then(
       (result): Outcome => ({ ok: true, result }),
-      (thrown: unknown): Outcome => ({ ok: false, error: asWardenError(thrown) }),
+      (thrown: unknown): Outcome => ({ ok: false, error: entry.eviction ?? asWardenError(thrown) }),
     );
     this.#finish(entry, outcome);
   }
@@ -321,6 +414,34 @@ export class JobQueue {
     for (const { id } of this.#ended().slice(0, -JOB_HISTORY_SIZE)) this.#entries.delete(id);
     this.#update();
   }
+}
+
+function isBackup({ kind }: Entry): boolean {
+  return kind === 'backup';
+}
+
+/** A backup that is building its key index has released the lock and no longer needs a member. */
+function isIndexing(entry: Entry): boolean {
+  return isBackup(entry) && entry.progress?.step === 'index';
+}
+
+/** No later job uses a disk that hangs, so few backups can be blocked on one. */
+function needsSlot(entry: Entry): boolean {
+  const isBlockedBackup = isBackup(entry) && entry.isStuck;
+  return !isIndexing(entry) && !isBlockedBackup;
+}
+
+function locksCluster(running: Entry, cluster: string): boolean {
+  return running.cluster === cluster && JOBS[running.kind].exclusive && !isIndexing(running);
+}
+
+function runningJobText(entry: Entry): string {
+  const job = `the ${jobNameOf(entry.kind)} of ${clusterText(entry.cluster)}`;
+  return entry.wait === undefined ? job : `${job}, which waits for ${awaitedStoresText(entry)}`;
+}
+
+function awaitedStoresText({ wait }: Entry): string {
+  return storesText((wait?.stores ?? []).map((name) => ({ name })));
 }
 
 export function isMinorJob(kind: JobKind): boolean {

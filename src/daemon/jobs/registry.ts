@@ -243,6 +243,24 @@ export const JOBS = {
 
 export type JobKind = keyof typeof JOBS;
 
+/** Names for messages. The kinds themselves are metric labels and API values, so they cannot change. */
+const JOB_NAMES: Partial<Record<JobKind, string>> = {
+  maintain: 'maintenance',
+  prove: 'proof',
+  survey: 'inventory',
+  others: 'cluster discovery',
+  record: 'change log recorder',
+  deliver: 'change log upload',
+  'verify-changes': 'change log verification',
+  join: 'change log join',
+  probe: 'disk probe',
+  succession: 'succession record',
+};
+
+export function jobNameOf(kind: JobKind): string {
+  return JOB_NAMES[kind] ?? kind;
+}
+
 /**
  * A job kind and its request, as the daemon sends them to the job's process. The kinds keep their names, because metrics
  * and the API show them as `verb`: `survey` takes an inventory, and `others` discovers clusters.

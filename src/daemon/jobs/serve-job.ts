@@ -8,7 +8,8 @@ import { fieldsForLog, serializeError } from '../../telemetry/fields.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { exitProcess } from '../../util/runtime/exit.ts';
 import { BUILD_ID } from './build-id.ts';
-import { type JobRequest, JOBS } from './registry.ts';
+import { type JobRequest, JOBS, type Lane } from './registry.ts';
+import { type StoreWait, StoreWaitWatcher } from './store-wait.ts';
 
 // The IPC messages between the daemon and a job's process. The job refuses to start unless both are the same build:
 // after an upgrade, the old daemon starts jobs of the new build until it is restarted.
@@ -22,6 +23,8 @@ export type ChildMessage =
       readonly fields: Readonly<Record<string, unknown>>;
       readonly message: string;
     }
+  /** Without `wait`, the job has stopped waiting for stores. */
+  | { readonly type: 'waits'; readonly wait?: StoreWait | undefined }
   | { readonly type: 'result'; readonly result?: unknown }
   | {
       readonly type: 'error';
@@ -60,6 +63,8 @@ export type ParentMessage =
 /** If the daemon dies, the job gets this long to abort uploads and remove temporary files. */
 const ORPHAN_GRACE_MS = 5_000;
 const PROGRESS_INTERVAL_MS = 250;
+/** These jobs may wait long for a store. Each is alone in its process, so all calls to stores are its own. */
+const WATCHED_LANES: ReadonlySet<Lane> = new Set<Lane>(['backup', 'light', 'copy']);
 
 type RunJob = (job: JobRequest, context: JobContext) => Promise<unknown>;
 type Send = (message: ChildMessage) => void;
@@ -152,6 +157,8 @@ class RunningJob {
     process.title = `etcd-warden ${job.kind}${lane === 'record' ? '' : ` ${job.request.cluster}`}`.trim();
     // These are the credentials for object stores. /proc shows only the environment with which the process was started.
     Object.assign(process.env, environment);
+    const watcher = WATCHED_LANES.has(lane) ? new StoreWaitWatcher((wait) => this.#send({ type: 'waits', wait })) : undefined;
+    const sendProgress = throttledProgress(this.#send);
     try {
       const config = unpackConfig(configuration);
       if (config.stateDir !== undefined) registerDisk(config.stateDir);
@@ -160,12 +167,17 @@ class RunningJob {
         logger: ipcLogger({}, this.#send),
         signal: this.#stop.signal,
         yieldSignal: this.#yieldRequest.signal,
-        progress: throttledProgress(this.#send),
+        progress(event: ProgressEvent) {
+          watcher?.onStep(event.step);
+          sendProgress(event);
+        },
         now: () => new Date(),
       };
       return { type: 'result', result: await this.#runJob(job, context) };
     } catch (error) {
       return { type: 'error', ...serializeError(asError(error)) };
+    } finally {
+      watcher?.stop();
     }
   }
 }

@@ -32,6 +32,9 @@ import { notify, quotaConditionsOf, uncheckedByParts, withFailedParts } from './
 import { hasFailed, JobResults, maintenanceNoticesOf, type Part, partsOf } from './parts.ts';
 import { problemsOfSingleRun, type RunProblems } from './run-problems.ts';
 
+/** Fewer backups than in the daemon may wait for a store without a slot, because a CronJob has half its memory. */
+const MAX_WAITING_BACKUPS = 1;
+
 export interface OnceRequest {
   readonly clusters: readonly ClusterConfig[];
   readonly inPod: boolean;
@@ -101,8 +104,9 @@ async function runJobs(
   signal.throwIfAborted();
 
   const runs = clusters.map((cluster) => ({ cluster, jobs: new JobResults() }));
-  const queue = new JobQueue(createCollectingExecutor(runs, hanging, context), services.clock, services.metrics);
+  const queue = new JobQueue(createCollectingExecutor(runs, hanging, context), services.clock, services.metrics, MAX_WAITING_BACKUPS);
   queue.setHeavyLimit(config.daemon.heavyJobs);
+  queue.setStores(config);
 
   const stop = (): void => {
     void queue.close();

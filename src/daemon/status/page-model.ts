@@ -192,6 +192,7 @@ function etcdOf({ observation, forecast, leaderChanges }: ClusterStatus): PageEt
 
 /** Light jobs run constantly and take seconds. The change log recorder never finishes, and its progress is shown elsewhere. */
 function isShown({ kind, state }: JobView): boolean {
+  if (kind === 'backup' && state === 'queued') return true;
   return state === 'running' && !isMinorJob(kind) && kind !== 'record';
 }
 

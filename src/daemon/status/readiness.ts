@@ -132,10 +132,11 @@ const STEP_LABELS: Readonly<Record<string, string>> = {
   disarm: 'disarming NOSPACE',
 };
 
-function activity({ running, maintenance, leadership }: ClusterStatus): string {
+function activity({ running, isQueued, maintenance, leadership }: ClusterStatus): string {
   const { step = '', subject } = maintenance.running ?? {};
   const action = STEP_LABELS[step];
   if (action !== undefined) return `, ${action}${subject === undefined ? '' : ` ${subject}`}`;
+  if (isQueued === true) return ', backup queued';
   if (running !== undefined) return ', backing up';
   return leadership?.role === 'standby' ? ', standby' : '';
 }

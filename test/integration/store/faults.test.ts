@@ -1,16 +1,17 @@
 // @programs etcd-3.6 versitygw openssh
 /** Whatever happens to one store, each command does its job with the other, says which store has failed, and exits. */
-import { readdirSync } from 'node:fs';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, test, vi } from 'vitest';
 import { isEveryVariantTested, variants } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
-import { startProcess, until } from '../../support/processes.ts';
-import type { RunningWarden } from '../../support/run-warden.ts';
+import { freePorts, startProcess, until } from '../../support/processes.ts';
+import { type RunningWarden, startDaemon } from '../../support/run-warden.ts';
 import { type Gateway, startGateway } from '../../support/stores/s3-gateway.ts';
 import { canHangShare } from '../../support/stores/share.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
 import { type Command, COMMANDS } from './faults/commands.ts';
 import { type Fault, type FaultName, FAULTS } from './faults/faults.ts';
 import { completeTemplate, createTemplate, DEADLINE_MS, openSite, type Setup, type Site, type Template } from './faults/site.ts';
@@ -73,6 +74,11 @@ function bucketOf({ bucket }: Fault, silentUrl: string): Setup['other'] {
   const endpoint = bucket === 'refuses' ? gateway!.endpoint : silentUrl;
   const login = { accessKeyId: gateway!.accessKey, secretAccessKey: 'a-revoked-secret' };
   return { type: 's3', bucket: 'broken', endpoint, region: gateway!.region, pathStyle: true, ...login, retries: 1, requestTimeout: '5s' };
+}
+
+/** The requests to this bucket never time out. */
+function endlessBucketOf(endpoint: string): NonNullable<Setup['other']> {
+  return { type: 's3', bucket: 'broken', endpoint, pathStyle: true, accessKeyId: 'dummy', secretAccessKey: 'dummy', requestTimeout: '1d' };
 }
 
 function setupOf(command: Command, fault: Fault, position: Setup['position'], silentUrl: string): Setup {
@@ -183,6 +189,41 @@ describe.runIf(canHangShare).concurrent('with one broken store of two', () => {
       );
     },
   );
+
+  test.for(['doctor', 'status'])('%s reports on etcd although its only store never responds', async (command, { expect }) => {
+    using silent = await startSilentServer();
+    const clusterOptions = { backup: { stores: ['other'] } };
+    await using site = await openSite(template, { position: 'last', other: endlessBucketOf(silent.url), clusterOptions });
+    const { code, stdout } = await site.start([command, '--json']).done;
+    expect(code, stdout).toBe(command === 'doctor' ? 15 : 1);
+    expect(stdout).toContain('"backups-unknown"');
+    expect(stdout).toContain(cluster.members[0]!.name);
+  });
+
+  test('the daemon backs up a cluster while the backup of another one waits for its bucket', async ({ expect }) => {
+    using silent = await startSilentServer();
+    const settings = { endpoints: cluster.endpoints, coordinate: false, maintenance: { enabled: false } };
+    const clusterOf = (store: string): object => ({ ...settings, backup: { schedule: 'off', stores: [store] } });
+    const directory = temporaryDirectory('two-clusters');
+    const token = 'a-long-and-random-token-of-this-test';
+    const tokenFile = join(directory, 'token');
+    writeFileSync(tokenFile, token, { mode: 0o600 });
+    const [port] = await freePorts(1);
+    await using daemon = await startDaemon({
+      api: { listen: `127.0.0.1:${port}`, tokenFile },
+      stores: { disk: { type: 'local', path: join(directory, 'disk') }, other: endlessBucketOf(silent.url) },
+      clusters: { stuck: clusterOf('other'), healthy: clusterOf('disk') },
+    });
+    const request = { method: 'POST', headers: { authorization: `Bearer ${token}` } };
+    const startBackup = async (name: string): Promise<boolean> =>
+      (await fetch(`http://127.0.0.1:${port}/api/v1/clusters/${name}/backup`, request)).ok;
+    for (const name of ['stuck', 'healthy']) await until(() => startBackup(name), 'the API starts no backup');
+    const isBackedUp = (): boolean => daemon.output().includes('backup complete');
+    await until(isBackedUp, () => daemon.output(), { timeoutMs: DEADLINE_MS, everyMs: 500 });
+    expect(await daemon.metric('etcd_warden_backup_consecutive_failures', { cluster: 'stuck' })).toBe(0);
+    // A stop would wait for the stuck backup.
+    daemon.kill('SIGKILL');
+  });
 
   test('delete reports the code and the hint of the store that has failed', async ({ expect }) => {
     await using site = await openSite(template, { position: 'last' });
