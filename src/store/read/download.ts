@@ -1,5 +1,6 @@
 /** Reads an object or a range over one connection, and resumes when it breaks. */
 import { finished, type Readable } from 'node:stream';
+import { awaitStore } from '../../disk/awaited-stores.ts';
 import { WardenError } from '../../errors.ts';
 import { MAX_TIMER_MS, timeoutError } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';
@@ -147,7 +148,7 @@ function opaqueTagOf(etag: string): string {
   return etag.replaceAll(/^W\/|"/g, '');
 }
 
-type Link = Pick<Calls, 'reads' | 'requestTimeoutMs' | 'tuning'>;
+type Link = Pick<Calls, 'name' | 'reads' | 'requestTimeoutMs' | 'tuning'>;
 
 /**
  * Yields blocks that belong to the caller, who also destroys the body.
@@ -157,10 +158,11 @@ async function* readBody(link: Link, body: Readable, length: number, signal: Abo
   // This listener comes first, because `gather` frees the chunks.
   body.on('data', (chunk: Buffer) => (link.reads.receivedBytes += chunk.length));
   let isStalled = false;
-  const next = watchProgress(link, gather(body, length), signal, () => {
+  const waitForBlock = watchProgress(link, gather(body, length), signal, () => {
     isStalled = true;
     body.destroy(); // the bytes so far are still delivered, so that the next attempt starts after them
   });
+  const next = (): Promise<Buffer | undefined> => awaitStore(link.name, waitForBlock());
   try {
     for (let block = await next(); block !== undefined; block = await next()) yield block;
   } catch (error) {

@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { seeded } from '../../../test/support/random.ts';
 import { RoundTrips } from '../../../test/support/stores/round-trips.ts';
+import { listAwaitedStores } from '../../disk/awaited-stores.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { createCalls } from '../calls.ts';
 import { diagnose } from '../s3/faults.ts';
@@ -75,6 +76,22 @@ describe('a large object', () => {
     const source = sourceWith((request) => serve(request, (request.range?.offset ?? 0) > 2 * MIB ? { etag: '"2"' } : {}));
     await expect(streamsContent(source)).rejects.toMatchObject({ code: 'verification-failed' });
     expect(source.reads.active).toBe(0);
+  });
+
+  test('names its store as awaited if that falls silent in the middle', async () => {
+    const body = new PassThrough();
+    body.write(CONTENT.subarray(0, MIB));
+    const reader = streamObject({ ...sourceWith((request) => serve(request, { body, etag: undefined })), name: 'silent' }, 'key', {
+      signal,
+    });
+    await reader.next();
+    expect(listAwaitedStores(0)).not.toContain('silent');
+    const waiting = reader.next();
+    await nextTurn();
+    expect(listAwaitedStores(0)).toContain('silent');
+    body.write(CONTENT.subarray(MIB, 2 * MIB));
+    await waiting;
+    await reader.return();
   });
 
   test('holds no slot while its reader pauses, and no connection after it stops', async () => {
