@@ -1,7 +1,7 @@
 /** What the probe alone shows about the quota, if etcd is too slow for the further calls. Pure. */
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView, MemberStatus } from '../../etcd/types.ts';
-import { quotaShareOf, shareText } from '../../maintenance/planner/thresholds.ts';
+import { quotaShareOf } from '../../maintenance/planner/thresholds.ts';
 import { memberText } from '../../util/names.ts';
 import { formatBytes } from '../../util/units.ts';
 import { probedAlarm } from '../assessment/alarms.ts';
@@ -32,5 +32,5 @@ function sizeText(status: MemberStatus): string {
   const { name, endpoint, dbSize, dbSizeInUse } = status;
   const size = `${memberText(name || endpoint)} has ${formatBytes(dbSize)}, of which ${formatBytes(dbSizeInUse)} are in use`;
   const quota = quotaOf(status);
-  return quota === undefined ? size : `${size}: ${shareText(usedShareOf(status))} of its quota of ${formatBytes(quota)}`;
+  return quota === undefined ? size : `${size}; its quota is ${formatBytes(quota)}`;
 }
