@@ -176,11 +176,13 @@ describe('the status page model', () => {
     expect(etcd!.members.map(({ name }) => name)).toEqual(['m1', 'm2', 'm10']);
   });
 
-  test('has running jobs with their progress, but not the light jobs that run constantly', () => {
+  test('has running jobs and queued backups with their progress, but not the light jobs that run constantly', () => {
     const progress = { step: 'stream', message: 'receiving', bytes: 25, totalBytes: 100 };
-    const jobs = [job({ progress }), job({ kind: 'survey' }), job({ state: 'queued' }), job({ cluster: 'other' })];
+    const queued = job({ state: 'queued', startedAtMs: undefined, progress: { step: 'queue', message: 'queued behind a drill' } });
+    const jobs = [job({ progress }), job({ kind: 'survey' }), queued, job({ kind: 'verify', state: 'queued' }), job({ cluster: 'other' })];
     expect(model([clusterStatus(NOW)], { jobs }).clusters[0]!.running).toEqual([
       { kind: 'backup', sinceMs: NOW, message: 'receiving', progress: 0.25 },
+      { kind: 'backup', message: 'queued behind a drill' },
     ]);
   });
 

@@ -77,8 +77,11 @@ function bucketOf({ bucket }: Fault, silentUrl: string): Setup['other'] {
 }
 
 /** The requests to this bucket never time out. */
-function endlessBucketOf(endpoint: string): NonNullable<Setup['other']> {
-  return { type: 's3', bucket: 'broken', endpoint, pathStyle: true, accessKeyId: 'dummy', secretAccessKey: 'dummy', requestTimeout: '1d' };
+function endlessBucketOf(
+  endpoint: string,
+  login: object = { accessKeyId: 'dummy', secretAccessKey: 'dummy' },
+): NonNullable<Setup['other']> {
+  return { type: 's3', bucket: 'broken', endpoint, pathStyle: true, ...login, requestTimeout: '1d' };
 }
 
 function setupOf(command: Command, fault: Fault, position: Setup['position'], silentUrl: string): Setup {
@@ -211,7 +214,10 @@ describe.runIf(canHangShare).concurrent('with one broken store of two', () => {
     const [port] = await freePorts(1);
     await using daemon = await startDaemon({
       api: { listen: `127.0.0.1:${port}`, tokenFile },
-      stores: { disk: { type: 'local', path: join(directory, 'disk') }, other: endlessBucketOf(silent.url) },
+      stores: {
+        disk: { type: 'local', path: join(directory, 'disk') },
+        other: endlessBucketOf(silent.url, { accessKeyIdFile: tokenFile, secretAccessKeyFile: tokenFile }),
+      },
       clusters: { stuck: clusterOf('other'), healthy: clusterOf('disk') },
     });
     const request = { method: 'POST', headers: { authorization: `Bearer ${token}` } };
