@@ -10,6 +10,7 @@ import { openCopies } from '../../inspect/copies.ts';
 import { openKeyIndex } from '../../inspect/index/reader.ts';
 import { displayPrefix, PREFIX_DEPTH, summarize } from '../../inspect/summary.ts';
 import { caveatTexts } from '../../maintenance/observe/caveats.ts';
+import { diskReader } from '../../maintenance/observe/local-members.ts';
 import { type MaintenanceReport, quotaForecastOf } from '../../maintenance/status.ts';
 import type { Step } from '../../step.ts';
 import { codesNeeding } from '../../telemetry/findings/findings.ts';
@@ -63,12 +64,18 @@ async function run(checkContext: CheckContext): Promise<CheckReport> {
   // A member may have reported its alarm, and then been too slow for the further calls.
   const alarm = findings.some(({ code }) => code === 'no-space') ? [] : probedAlarm('NOSPACE', view);
   const warnings = (facts.warnings ?? []).map(warningFinding);
-  const aboveDisk = by === 'operator' ? quotasAboveDisk(state) : [];
+  const aboveDisk = by === 'operator' ? await compareWithDisks(checkContext, state) : [];
   const gaps = gapsOf(allFacts);
   // A gap fails `doctor --strict`, so an assumed quota is one only if the database is near it.
   const caveats = gaps.length > 0 ? [] : caveatTexts(report.observation.caveats);
   const measured = [measuredText(allFacts, by), ...caveats].join('; ');
   return reportOf('quota', { measured, findings: [...alarm, ...findings, ...warnings, ...aboveDisk], gaps });
+}
+
+/** Maintenance measures the disks only before a defragmentation. */
+async function compareWithDisks({ cluster, view, context }: CheckContext, { members }: QuotaFacts['state']): Promise<Finding[]> {
+  const readDisks = diskReader(cluster, context.config);
+  return quotasAboveDisk(members, await readDisks(view, context.signal));
 }
 
 async function describeLargestWriter(checkContext: CheckContext, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {

@@ -177,16 +177,19 @@ describe('the quota', () => {
   });
 
   test('that the disk cannot hold is reported, unless it is only a guess', () => {
-    const above = (freeMib: number, source: 'metrics' | 'default' = 'metrics') =>
-      quotasAboveDisk(facts(1024, 800, {}, { quota: { bytes: 8 * GIB, source }, disk: { freeBytes: freeMib * MIB, copies: [] } }).state);
-    expect(above(1024)[0]).toEqual({
-      code: 'quota-above-disk',
-      subject: 'm1',
-      measured: 'the disk of m1 is full at a database of 2.00 GiB, below its quota of 8.00 GiB',
-    });
+    function above(freeMib: number, source: 'metrics' | 'default' = 'metrics') {
+      const { members } = facts(1024, 800, {}, { quota: { bytes: 8 * GIB, source } }).state;
+      return quotasAboveDisk(members, new Map([[members[0]!.id, { freeBytes: freeMib * MIB, copies: [] }]]));
+    }
+    expect(above(1024)).toEqual([
+      {
+        code: 'quota-above-disk',
+        subject: 'm1',
+        measured: 'the disk of m1 is full at a database of 2.00 GiB, below its quota of 8.00 GiB',
+      },
+    ]);
     expect(above(7 * 1024)).toEqual([]);
     expect(above(1024, 'default')).toEqual([]);
-    expect(quotasAboveDisk(facts(1024, 800, {}, { disk: undefined }).state)).toEqual([]);
   });
 
   test('above 8 GiB, or none, is worth a warning', () => {

@@ -200,9 +200,13 @@ function largeQuota({ state: { members } }: QuotaFacts): QuotaFinding[] {
   return [{ code: 'quota-large', measured: texts.join(', ') }];
 }
 
-/** An assumed quota says nothing about the disk. */
-export function quotasAboveDisk({ members }: Pick<QuotaFacts['state'], 'members'>): Finding[] {
-  return members.flatMap(({ name, quota, dbSize, disk }): Finding[] => {
+/**
+ * An assumed quota says nothing about the disk.
+ * @param disks by member ID
+ */
+export function quotasAboveDisk(members: readonly MemberState[], disks: ReadonlyMap<string, MemberState['disk']>): Finding[] {
+  return members.flatMap(({ id, name, quota, dbSize }): Finding[] => {
+    const disk = disks.get(id);
     if (disk === undefined || quota.bytes === undefined || quota.source === 'default') return [];
     const roomBytes = dbSize + disk.freeBytes;
     if (roomBytes >= quota.bytes) return [];

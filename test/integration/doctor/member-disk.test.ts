@@ -45,6 +45,7 @@ test.runIf(canMount)('a WAL that fills its volume is named before etcd exits, an
   const { cluster, write, dataDir, warden } = await startOnSmallVolume();
   const doctor = (...args: string[]) => warden('doctor', ...args);
   expect((await warden('status', '--cluster-only', '--json')).stdout).not.toContain('member-disk');
+  expect((await doctor()).stdout).toMatch(/is full at a database of \d+ MiB, below its quota of 2\.00 GiB/);
 
   await write(50);
   const warning = /no room for the next WAL files[^]*of m1 \(\/(?!proc)[^]*the WAL takes 18\d MiB[^]*--snapshot-count=\d0 --max-wals=2/;
