@@ -1,11 +1,10 @@
 /** Finds the Patroni scopes that still wait for an operator after a restore. */
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import { asError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { etcdctl } from '../etcd/client/etcdctl.ts';
-import { FailoverClient } from '../etcd/kv/failover-client.ts';
-import { LEASE_KEYS } from '../etcd/transport/codecs.ts';
+import { withMember } from '../etcd/client/member-client.ts';
+import { healthyOf } from '../etcd/cluster/voters.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { WAIT_LEASE } from '../mvcc/patroni.ts';
 import { shortList } from '../util/words.ts';
@@ -24,22 +23,25 @@ export interface PatroniReport {
 /** It takes one request, which reads no key. Rejects only if the signal aborts. */
 export async function checkPatroni(
   cluster: ClusterConfig,
-  view: Pick<ClusterView, 'clusterId' | 'quorum'>,
+  view: Pick<ClusterView, 'members' | 'leader' | 'quorum'>,
   { signal, logger }: Pick<JobContext, 'signal' | 'logger'>,
 ): Promise<PatroniReport> {
-  if (!view.quorum) return { findings: [], isChecked: false };
-  const client = new FailoverClient(accessOf(cluster), { clusterId: view.clusterId, logger });
+  // A member that is down must not hide the wait. Followers forward the request to the leader.
+  const healthy = healthyOf(view);
+  const endpoint = (healthy.find(({ id }) => id === view.leader) ?? healthy[0])?.endpoint;
+  if (!view.quorum || endpoint === undefined) return { findings: [], isChecked: false };
   let keys: string[];
   try {
     const timeout = abortAfter(READ_TIMEOUT_MS, signal);
-    const attached = await client.run('listing the keys that delay Patroni', timeout, ({ call }) => call(LEASE_KEYS, WAIT_LEASE));
-    keys = attached.map(String).toSorted();
+    const attached = await withMember(accessOf(cluster), endpoint, (client) => client.leaseKeys(WAIT_LEASE, timeout));
+    keys = attached
+      .map(String)
+      .filter((key) => key.endsWith('/status'))
+      .toSorted();
   } catch (error) {
     signal.throwIfAborted();
-    logger.debug({ error: asError(error) }, 'could not list the keys that delay Patroni');
+    logger.debug({ error }, 'could not list the keys that make Patroni wait');
     return { findings: [], isChecked: false };
-  } finally {
-    client.close();
   }
   if (keys.length === 0) return { findings: [], isChecked: true };
 

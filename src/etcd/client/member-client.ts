@@ -8,6 +8,7 @@ import * as calls from '../transport/codecs.ts';
 import {
   AUTH_REVISION,
   COMPARE_EMPTY_KEY,
+  LEASE_KEYS,
   LEASE_TTL,
   leaseListCodec,
   type LeaseTtl,
@@ -160,6 +161,11 @@ export class MemberClient {
   /** The call is forwarded to the leader, because only the leader knows a lease's remaining TTL. */
   leaseTtl(id: bigint, signal?: AbortSignal): Promise<LeaseTtl> {
     return this.#read(LEASE_TTL, id, signal);
+  }
+
+  /** Lists the keys that are attached to a lease. The leader has them in memory. */
+  leaseKeys(id: bigint, signal?: AbortSignal): Promise<Buffer[]> {
+    return this.#read(LEASE_KEYS, id, signal);
   }
 
   /**
