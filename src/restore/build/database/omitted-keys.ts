@@ -2,7 +2,6 @@
 import { compareBytes } from '../../../boltdb/page.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
 import { plural, shortList } from '../../../util/words.ts';
-import type { BuiltDatabase } from '../types.ts';
 
 // Recognizes the leader keys that a restore omits: those that decide an election of Patroni. With their old values, it
 // promotes a node although another is ahead. Pure.
@@ -37,8 +36,13 @@ export function isLeaderKey(scopes: Pick<ReadonlySet<string>, 'has'>, bytes: Buf
   });
 }
 
+interface BuiltKeys {
+  readonly omittedLeaderKeys?: KeySample;
+  readonly waitingKeys?: readonly Buffer[];
+}
+
 /** Says what a build has done with the keys of Patroni. */
-export function patroniLinesOf({ omittedLeaderKeys: omitted, waitingKeys = [] }: BuiltDatabase): string[] {
+export function patroniLinesOf({ omittedLeaderKeys: omitted, waitingKeys = [] }: BuiltKeys): string[] {
   const lines: string[] = [];
   if (omitted !== undefined && omitted.size > 0)
     lines.push(`omitted the leader ${plural(omitted.size, 'key', 'keys')} ${omitted.text(LEADER_KEYS_ON_SCREEN)}`);
