@@ -47,6 +47,10 @@ export const ACCEPT_MISSING_WRITES = [
   '--accept-missing-writes',
   'with a data directory: give up the writes in its WAL if no etcd binary can replay them, and those that only its damaged database has',
 ] as const;
+export const ACCEPT_NO_AUTH = [
+  '--accept-no-auth',
+  'replace data that has authentication with data that has none, so that every client can read and write',
+] as const;
 /** Exempts one backup from `signing.trusted`. */
 export const ACCEPT_UNSIGNED = ['--accept-unsigned', 'use the backup with this ID even though no trusted key has signed it'] as const;
 export const ACCEPT_CLUSTER = ['--accept-cluster', 'continue even if the cluster was replaced or restored since the last backup'] as const;

@@ -129,3 +129,43 @@ function nextByte(cursor: Cursor, bytes: Buffer): number {
   cursor.at += 1;
   return byte;
 }
+
+const EMPTY: Buffer = Buffer.alloc(0);
+
+/** A small message, with all its fields decoded. */
+export class Message {
+  readonly #numbers = new Map<number, bigint>();
+  readonly #bytes = new Map<number, Buffer[]>();
+  readonly #what: string;
+
+  constructor(bytes: Buffer, what = 'a raft log entry') {
+    this.#what = what;
+    readFields({ bytes, at: 0, what }, (field, tag, cursor) => {
+      if ((tag & 7) === VARINT) this.#numbers.set(field, readInt64(cursor));
+      else if ((tag & 7) === BYTES) this.#addBytes(field, readBytes(cursor));
+      else skipValue(cursor, tag);
+    });
+  }
+
+  #addBytes(field: number, value: Buffer): void {
+    const earlier = this.#bytes.get(field);
+    if (earlier === undefined) this.#bytes.set(field, [value]);
+    else earlier.push(value);
+  }
+
+  number(field: number): bigint {
+    return this.#numbers.get(field) ?? 0n;
+  }
+
+  all(field: number): Buffer[] {
+    return this.#bytes.get(field) ?? [];
+  }
+
+  bytes(field: number): Buffer {
+    return this.all(field)[0] ?? EMPTY;
+  }
+
+  messages(field: number): Message[] {
+    return this.all(field).map((bytes) => new Message(bytes, this.#what));
+  }
+}

@@ -16,6 +16,8 @@ import type { SnapshotSummary } from '../restore/build/snapshot-source.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
 import { findLeftOutNotes, lacksV2Data, previewPrepared } from '../restore/flows/preview.ts';
 import { valueCheckSentences } from '../restore/from-member/reconstruction.ts';
+import type { LoginChanges } from '../restore/logins/changes.ts';
+import { loginSourceOf } from '../restore/logins/check.ts';
 import type { Omission } from '../restore/loss/account/types.ts';
 import { raftLogLossOf } from '../restore/loss/restore.ts';
 import { waitingKeysOf } from '../restore/prepare/lease-advice.ts';
@@ -33,6 +35,7 @@ import { checkHost } from './host/local-member.ts';
 import { alone, checkEdits, readMembershipChanges, readPrivateChanges, serviceOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Rebuild } from './journal.ts';
+import { checkRebuildLogins } from './logins.ts';
 import { checkDiskSpace, checkQuota, fullDatabaseWarning } from './room.ts';
 import { listedFrom, type Situation } from './situation.ts';
 import {
@@ -89,6 +92,7 @@ export async function proposeRebuild(
     // Try what the steps will need, while nothing is stopped.
     const planned = await planner?.plan(member, chosen.source, absentHostsOf(situation, prepared));
     if (planned !== undefined && !hasNamedSource(request)) refuseUncomparedData(planned.member, member, context);
+    const logins = await checkOldLogins(situation, planned?.member ?? member, prepared, request, context);
     const loginWarnings = await checkLoginTo(prepared, member, context);
     const quotaWarnings = planned === undefined ? await checkQuota(chosen, member, request.options.store, context) : [];
     const revisions = chooseRevisions(situation, chosen, request.options, context.inputs.catalog);
@@ -106,12 +110,12 @@ export async function proposeRebuild(
     const dataWarnings = await readDataWarnings(prepared, planned, context);
     const leftOutNotes = await findLeftOutNotes({ ...request.options, source: chosen.selector }, prepared, context.inputs, context);
     return {
-      rebuild: { ...newRebuild(request, chosen, { revisions, planned, losesV2 }), dropsBumpedHistory },
+      rebuild: { ...newRebuild(request, chosen, { revisions, planned, losesV2 }), dropsBumpedHistory, logins },
       planned,
       origin,
       databaseBytes: prepared.request.source.databaseBytes,
       ranked: chosen.ranked,
-      preview,
+      preview: preview && { ...preview, logins },
       revisions,
       droppedEntries: droppedEntriesOf(prepared),
       raftLogLoss: raftLogLossOf(prepared, { inPod: member.pod !== undefined }),
@@ -169,6 +173,25 @@ function refuseUncomparedData({ hasData, dataDir }: LocalMember, assumed: LocalM
 
 function droppedEntriesOf({ survivor }: PreparedRestore): number {
   return survivor?.lostEntries ?? 0;
+}
+
+function checkOldLogins(
+  { current, stored, probe, quorum, reads }: Situation,
+  member: LocalMember,
+  prepared: PreparedRestore,
+  { options, loginsElsewhere }: SourceRequest,
+  context: RecoverContext,
+): Promise<LoginChanges | undefined> {
+  const scope = {
+    member,
+    oldData: member.hasData ? member : undefined,
+    clusters: stored === undefined ? [current] : [current, stored],
+    probe,
+    lacksQuorum: quorum === undefined && reads.every(({ outcome }) => outcome === 'no-quorum'),
+    acceptsNoAuth: options.acceptsNoAuth === true,
+    elsewhere: loginsElsewhere,
+  };
+  return checkRebuildLogins(loginSourceOf(prepared), scope, context);
 }
 
 /** Checks our credentials against the users of the source. Raft entries that have yet to be applied may change those. */
@@ -245,6 +268,7 @@ function newRebuild(
     waitingKeys: waitingKeysOf(prepared.leases),
     defragmented: content.defragmented,
     acceptSuspect,
+    acceptsNoAuth: options.acceptsNoAuth,
     etcdVersion: prepared.minor.minor,
     kubernetes: prepared.request.source.kubernetes === true,
     auth: prepared.summary?.auth,

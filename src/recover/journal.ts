@@ -12,6 +12,7 @@ import type { Succession } from '../format/succession.ts';
 import type { RestoreRecord } from '../format/types.ts';
 import { JOURNAL_DIRECTORY, journalPathOf, readJournalFile, RETIRED_JOURNAL } from '../platform/attempts/journals.ts';
 import type { FileEdit } from '../platform/service/settings-text.ts';
+import type { LoginChanges } from '../restore/logins/changes.ts';
 import type { LossAccount, Omission } from '../restore/loss/account/types.ts';
 import type { KeptSource } from '../restore/loss/stored.ts';
 import { isErrno } from '../util/errno.ts';
@@ -184,6 +185,10 @@ export interface Rebuild extends ConfirmedRebuild, KeptSource {
   /** The source fills the quota, and after the bump etcd would refuse to compact until a client has written. */
   readonly dropsBumpedHistory?: boolean;
   readonly acceptSuspect: boolean;
+  /** The operator has accepted that authentication is turned off. Older journals lack it. */
+  acceptsNoAuth?: boolean | undefined;
+  /** As of the last run. */
+  logins?: LoginChanges | undefined;
   readonly etcdVersion: string;
   readonly kubernetes: boolean;
   /** Whether the data has authentication enabled. Undefined if that is unknown, as in older journals. */

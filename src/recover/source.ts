@@ -5,6 +5,7 @@ import { requireSignedMarks } from '../catalog/latest-checks.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
+import type { DiskLogins } from '../mvcc/logins.ts';
 import { startsAboveOldLogs } from '../mvcc/raft-index.ts';
 import { hasPrefixes } from '../restore/build/database/records.ts';
 import { bumpAbove, refuseEndOfHistory } from '../restore/prepare/bump.ts';
@@ -42,6 +43,8 @@ export interface SourceRequest {
   readonly applier: LogApplier;
   /** From `--survivor`. */
   readonly elsewhere: readonly DataSource[];
+  /** In a helper pod: those on the volumes of the other pods. */
+  readonly loginsElsewhere?: readonly DiskLogins[] | undefined;
   readonly sink?: DatabaseSink | undefined;
 }
 

@@ -44,3 +44,12 @@ test('the source that the refusal names brings the data back', async () => {
   await Promise.all([recovering, ...[a, b].map((host) => recover(host, ['--join', survivor.address], { timeoutMs: 120_000 }))]);
   expect(await victim.read(a, 'key')).toBe('value');
 });
+
+test('recover does not turn authentication off unasked, also without credentials', async () => {
+  const [host] = victim.hosts;
+  for (const args of ['snapshot save /var/tmp/open.db', 'user add root:secret', 'user grant-role root root', 'auth enable'])
+    await victim.etcd.etcdctl(host, ...args.split(' '));
+  expect(await recover(host, ['/var/tmp/open.db'], { code: 14 })).toMatch(/running cluster .* has authentication[^]*--accept-no-auth/);
+  const accepted = await warden(host, ['recover', '/var/tmp/open.db', '--accept-no-auth', '--dry-run']);
+  expect(accepted.output).toMatch(/lost +AUTHENTICATION IS TURNED OFF/);
+});

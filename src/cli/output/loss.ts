@@ -1,4 +1,5 @@
 /** Formats the account of the writes that a command gives up. */
+import { type LoginChanges, loginLines } from '../../restore/logins/changes.ts';
 import { lossLines } from '../../restore/loss/account/account.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { Output } from './terminal.ts';
@@ -11,6 +12,11 @@ export function lostRow(loss: LossAccount): readonly [name: string, value: Text]
 /** For a command whose screen has no other rows. */
 export function lostText(loss: LossAccount): Text {
   return fields([lostRow(loss)]);
+}
+
+/** For a preview or a result, which has no `lost` row. */
+export function loginsText(logins: LoginChanges | undefined): Text {
+  return logins !== undefined && fields([['logins', loginLines(logins)]]);
 }
 
 interface Terminal {

@@ -1,5 +1,5 @@
 import type { Invocation } from '../command.ts';
-import { ACCEPT_MISSING_WRITES, YES, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE, ACCEPT_UNSIGNED } from '../flags.ts';
+import { ACCEPT_MISSING_WRITES, ACCEPT_NO_AUTH, YES, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE, ACCEPT_UNSIGNED } from '../flags.ts';
 import { DATABASE_FLAGS } from '../restore/flags.ts';
 
 export const RECOVER_FLAGS = [
@@ -37,6 +37,7 @@ export const RECOVER_FLAGS = [
   ],
   ['--accept-suspect', 'use the data even though it is suspect or has the CORRUPT alarm'],
   ACCEPT_UNSIGNED,
+  ACCEPT_NO_AUTH,
   ['--skip-hash-check', 'ignore a wrong SHA-256 at the end of a snapshot file'],
   'This host:',
   ['--member <name>', 'the member to work on, if this host has several'],

@@ -30,6 +30,7 @@ import { lineOf } from '../../step.ts';
 import { connectionFlags } from '../../suggest/config-flags.ts';
 import { memberText } from '../../util/names.ts';
 import type { CommandResult } from '../command.ts';
+import { loginsText } from '../output/loss.ts';
 import { fields, labelled, type Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
 import { etcdFor, lossPolicyOf, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
@@ -129,7 +130,7 @@ export function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, re
   const newCluster = { ...call.context.cluster, endpoints: [member.clientUrl] };
   return resultOf(call, screen, withWarnings, {
     summary: `RECOVERED: cluster ${clusterId} runs on ${memberText(member.name)}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
-    details: [healthText(health, overdue), uncheckedText(journal.rebuild.source)],
+    details: [healthText(health, overdue), uncheckedText(journal.rebuild.source), loginsText(journal.rebuild.logins)],
     ...stepsAfterRebuild(journal, {
       endpoint,
       health,
@@ -223,6 +224,7 @@ export function rebuildScreen(
       mustDeclareLost: undeclared.map(({ name }) => name),
       source: { ...sourceJson(rebuild.source), revision: String(revisions.source) },
       droppedEntries,
+      logins: rebuild.logins ?? null,
       revisionsGoBack: goesBack(proposal),
       edits,
       notes: [...(startMaySuffice ? [START_MAY_SUFFICE] : []), ...proposal.notes],
@@ -250,7 +252,11 @@ function continuingScreen(decision: RebuildDecision, journal: RebuildJournal, { 
     loss,
     warnings: [...warnings, ...keptLeaderWarnings(rebuild)],
     steps,
-    json: { oldClusters: clusters.map(clusterJson), source: { ...sourceJson(source), revision: revision ?? null } },
+    json: {
+      oldClusters: clusters.map(clusterJson),
+      source: { ...sourceJson(source), revision: revision ?? null },
+      logins: rebuild.logins ?? null,
+    },
   };
 }
 

@@ -83,7 +83,7 @@ const CLUSTER_FLAGS = [
   ...DATABASE_FLAGS.map(([spelling]) => spelling.slice('--'.length).split(' ')[0]!),
 ];
 const HOST_FLAGS = ['image', 'credentials', 'platform', 'member', 'name', 'initial-advertise-peer-urls', 'data-dir', 'wal-dir', 'owner'];
-const SOURCE_FLAGS = ['store', 'accept-suspect', 'accept-unsigned'];
+const SOURCE_FLAGS = ['store', 'accept-suspect', 'accept-unsigned', 'accept-no-auth'];
 
 /** Returns the flags that another plan for the same members also needs. */
 export function ownFlags(options: Options): string[] {
@@ -99,7 +99,7 @@ export function newestDataFlags({ member = [], name = [], ...options }: RestoreI
 
 /** Returns the flags for the plan of a disk on another host. */
 export function otherHostFlags(options: Options): string[] {
-  return repeated(options, [...CLUSTER_FLAGS, 'platform', 'owner', 'salvage', 'accept-missing-writes', 'accept-suspect']);
+  return repeated(options, [...CLUSTER_FLAGS, 'platform', 'owner', 'salvage', 'accept-missing-writes', 'accept-suspect', 'accept-no-auth']);
 }
 
 function repeated(options: Options, names: readonly string[]): string[] {

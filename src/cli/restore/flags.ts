@@ -1,5 +1,14 @@
 import type { Invocation } from '../command.ts';
-import { ACCEPT_MISSING_WRITES, FROM_STORE, FROM_WAL_DIR, WAL_REPLAY_ETCD, ONTO_BACKUP, SALVAGE, ACCEPT_UNSIGNED } from '../flags.ts';
+import {
+  ACCEPT_MISSING_WRITES,
+  ACCEPT_NO_AUTH,
+  FROM_STORE,
+  FROM_WAL_DIR,
+  WAL_REPLAY_ETCD,
+  ONTO_BACKUP,
+  SALVAGE,
+  ACCEPT_UNSIGNED,
+} from '../flags.ts';
 
 export const DATABASE_FLAGS = [
   ['--mark-compacted', 'accepted for compatibility with etcdutl; --bump-revision always does this'],
@@ -39,6 +48,7 @@ export const RESTORE_FLAGS = [
   ACCEPT_MISSING_WRITES,
   ['--accept-suspect', 'use the backup even though it is suspect or has the CORRUPT alarm'],
   ACCEPT_UNSIGNED,
+  ACCEPT_NO_AUTH,
   ['--skip-hash-check', 'ignore only a wrong SHA-256 at the end of a file; a copy of member/snap/db does not need this'],
   'New cluster:',
   ['--member <name>', 'member to restore on this host; repeat the flag for several, or use `all`', 'repeatable'],

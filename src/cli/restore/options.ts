@@ -63,6 +63,7 @@ export function parseRestoreOptions(given: RestoreArgs, cluster: ClusterConfig |
     owner: options.owner,
     acceptSuspect: options.acceptSuspect === true,
     skipHashCheck: options.skipHashCheck === true,
+    acceptsNoAuth: options.acceptNoAuth,
   };
 }
 

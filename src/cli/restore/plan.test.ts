@@ -19,6 +19,6 @@ test('a plan for a disk on another host has null for what is unknown', () => {
   const best = parseSurvivorArg('name=m1,place=x,host=y,term=5,index=9,revision=7');
   expect(remoteDataJson({ best, cluster: undefined, now })).toEqual({
     source: { kind: 'disk', name: 'm1', time: null, cluster: null, revision: '7', storedBytes: null, etcdVersion: null },
-    preview: { time: null, ageMs: null, revision: '7', compared: null, newer: [] },
+    preview: { time: null, ageMs: null, revision: '7', compared: null, logins: null, newer: [] },
   });
 });

@@ -14,7 +14,7 @@ import type { PreparedRestore, RestoreOptions } from '../../restore/prepare/prep
 import { stepJson } from '../../step.ts';
 import { nullable } from '../../util/values.ts';
 import type { CommandResult } from '../command.ts';
-import { lostText } from '../output/loss.ts';
+import { loginsText, lostText } from '../output/loss.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';
 import { hasStores } from '../selection.ts';
 import type { RestoreCall } from './call.ts';
@@ -32,6 +32,7 @@ export type PlanCall = RestoreCall & Partial<Pick<PlanOptions, 'mayRestoreOne'>>
 interface Introduction {
   readonly json: Readonly<Record<string, unknown>>;
   readonly text: Text;
+  readonly hasLostRow?: boolean;
   /** The facts about a member's data that a search has found. */
   readonly best?: MemberData['best'];
 }
@@ -71,7 +72,7 @@ export function makePlan(call: PlanCall, options: RestoreOptions): Promise<Plann
 
 export function planResult(
   call: RestoreCall,
-  { prepared, plan, shorter, preview }: PlannedRestore,
+  { prepared, plan, shorter, preview, logins }: PlannedRestore,
   introduction: Introduction,
 ): CommandResult {
   const { invocation, inputs } = call;
@@ -84,6 +85,7 @@ export function planResult(
       notes: prepared.notes,
       reconstruction: prepared.survivor?.reconstruction,
       refusals: prepared.refusals.map(errorDetails),
+      logins: logins ?? null,
       ...(compared === undefined ? localDataJson(plan, prepared, memberDataOf(call, introduction.best)) : { preview: compared.json }),
       ...introduction.json,
     },
@@ -91,6 +93,7 @@ export function planResult(
       leftOutHeadline(plan),
       shorterText(shorter),
       introduction.text,
+      introduction.hasLostRow !== true && logins !== undefined && [narrow(loginsText(logins)), ''],
       refusalsAndNotesText(prepared),
       compared?.text,
       '',
@@ -118,6 +121,7 @@ function lossIntroduction(call: RestoreCall, { prepared }: PlannedRestore, { acc
     : replanCommand(call, ['recover', '--plan', ...newestDataFlags(call.invocation.options)]);
   return {
     json: { loss: account, keepCommand },
+    hasLostRow: true,
     text: [narrow([lostText(account), '', advice]), '', verbatim(`    ${keepCommand}`), ''],
   };
 }
@@ -177,5 +181,5 @@ export function remoteDataJson(data: MemberData): Record<string, unknown> {
 function previewJson(revision: string | undefined, { best, now }: MemberData) {
   const time = best?.time ?? (best?.kind === 'member' ? now.toISOString() : null);
   const ageMs = time === null ? null : Math.max(0, now.getTime() - Date.parse(time));
-  return { time, ageMs, revision: revision ?? null, compared: null, newer: [] };
+  return { time, ageMs, revision: revision ?? null, compared: null, logins: null, newer: [] };
 }

@@ -17,6 +17,7 @@ import { givenFlags } from '../../suggest/given-flags.ts';
 import { narrow } from './plan-text.ts';
 import { durationOption, numberOption, type Invocation } from '../command.ts';
 import { nullable } from '../../util/values.ts';
+import { loginsText } from '../output/loss.ts';
 
 /** `names` shows all groups with object names. `summary` shows the largest groups, for a plan. `brief` shows fewer, for one screen. */
 type Detail = 'names' | 'summary' | 'brief';
@@ -72,6 +73,8 @@ export function previewText(preview: Preview, detail: Detail, command: Command):
   const { compared, newer } = preview;
   return [
     headline(preview, detail),
+    // A plan and a recovery have a row of their own for them.
+    detail === 'names' && preview.logins !== undefined && ['', loginsText(preview.logins)],
     compared !== undefined && [
       partText(compared.part, preview),
       detail === 'brief'
@@ -90,12 +93,12 @@ const OUTSIDE_WARNING = 'warning: the disks and hosts of these volumes and nodes
 const LEGEND =
   'GONE: exists now, but not after the restore. BACK: was deleted and will reappear. CHANGED: was modified and will revert to its older state. Volumes and nodes are listed first, because disks and hosts outside etcd are not rolled back with it.';
 
-function headline({ ageMs, time, compared, error }: Preview, detail: Detail): Text {
+function headline({ ageMs, time, compared, logins, error }: Preview, detail: Detail): Text {
   const age = formatDurationShort(ageMs);
   const data = time === undefined ? `The file was written ${age} ago` : `The data is ${age} old${detail === 'brief' ? '' : ` (${time})`}`;
   if (compared === undefined) {
     const { message, hint } = error ?? {};
-    const why = `${data}. Nothing could be compared, because ${message}.`;
+    const why = `${data}. ${logins === undefined ? 'Nothing' : 'No key'} could be compared, because ${message}.`;
     const other = 'Use --data-dir to specify the data directory of a stopped member on this host';
     const isDamage = error !== undefined && CONTENT_ERROR_CODES.has(error.code);
     const instead = !isDamage && `${other}, and compare with that directory instead.`;
@@ -105,7 +108,8 @@ function headline({ ageMs, time, compared, error }: Preview, detail: Detail): Te
   }
   const effects = effectsText(compared.groups);
   const current = currentDataText(compared.with);
-  if (compared.part === undefined) return `${data}. The restore would ${effects ?? 'undo nothing'}, compared with ${current}.`;
+  const noEffect = logins === undefined ? 'undo nothing' : 'change no key';
+  if (compared.part === undefined) return `${data}. The restore would ${effects ?? noEffect}, compared with ${current}.`;
   const unfinished = `${data}. The comparison with ${current} did not finish`;
   if (effects === undefined) return `${unfinished}, so the effect of the restore is unknown.`;
   return `${unfinished}. The restore would at least ${effects}.`;
@@ -200,10 +204,11 @@ function newerText({ kind, time, revision, args }: NewerRestorePoint, command: C
   return verbatim(`    ${command(args)}   # ${kind === 'backup' ? 'backup' : 'change log'} as of ${time}, revision ${revision}`);
 }
 
-function previewJson({ compared, newer, error, ...age }: Preview, command: Command): Record<string, unknown> {
+function previewJson({ compared, newer, error, logins, ...age }: Preview, command: Command): Record<string, unknown> {
   return {
     ...nullable(age),
     compared: compared === undefined ? null : comparedJson(compared),
+    logins: logins ?? null,
     ...(error === undefined ? {} : { error }),
     newer: newer.map(({ args, ...each }) => ({ ...each, command: command(args) })),
   };

@@ -9,6 +9,7 @@ import { patroniLinesOf } from '../../restore/build/database/omitted-keys.ts';
 import type { BuildResult, BuiltDatabase } from '../../restore/build/types.ts';
 import type { FinishedRestore } from '../../restore/flows/restore.ts';
 import { hasUncheckedValues, reconstructionText } from '../../restore/from-member/reconstruction.ts';
+import { loginLines } from '../../restore/logins/changes.ts';
 import { LOGINS_AFTER_ROLLBACK_NOTE } from '../../restore/plan/clients.ts';
 import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/plan.ts';
 import { remainingSteps } from '../../restore/plan/remaining.ts';
@@ -38,6 +39,7 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
     droppedAlarms > 0 && `cleared ${count(droppedAlarms, 'alarm')}`,
     orphanedLeases > 0 &&
       `${count(orphanedLeases, 'key')} had a lease that has ended since, and will expire ${ENDED_LEASE_TTL} s after the start`,
+    loginLines(finished.logins),
     targets.map(oldDataText),
     performed.isUnrecorded && UNRECORDED,
     rollbackText(finished),
@@ -131,7 +133,7 @@ function rollbackJson([newest, ...earlier]: readonly Rollback[] = []): Record<st
   return { rollback: newest === undefined ? [] : [newest.command], earlierRollbacks: earlier.map(({ command }) => command) };
 }
 
-export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks }: FinishedRestore): Record<string, unknown> {
+export function restoredJson({ prepared, performed, logins, plan, notReplaced, rollbacks }: FinishedRestore): Record<string, unknown> {
   const { built, announced, warnings, loss } = performed;
   const { database, targets, builder, record } = built;
   const { source, cluster, minor } = prepared.request;
@@ -139,6 +141,7 @@ export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks
   return {
     outcome: 'built',
     loss,
+    logins: logins ?? null,
     source: {
       kind: source.backup === undefined ? 'file' : 'backup',
       name: source.name,

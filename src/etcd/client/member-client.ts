@@ -3,6 +3,7 @@
  * rejected token is replaced once, and reads are retried during a raft election.
  */
 import { WardenError } from '../../errors.ts';
+import type { Permission } from '../../mvcc/logins.ts';
 import { bugAffecting } from '../known-bugs.ts';
 import * as calls from '../transport/codecs.ts';
 import {
@@ -17,7 +18,7 @@ import {
   type RangePage,
   ROLE_LIST,
 } from '../transport/codecs.ts';
-import { explainCall } from './call-errors.ts';
+import { authDisabled, explainCall } from './call-errors.ts';
 import { Channel, type Codec } from '../transport/channel.ts';
 import { type Credentials, credentialsOf } from './credentials.ts';
 import { retryDuringElection } from './transient-retry.ts';
@@ -35,6 +36,9 @@ const MAX_REPLY_BYTES = 64 * 1024 * 1024;
 
 /** A leadership transfer gets one election timeout (1 s by default) plus a margin. */
 const LEADERSHIP_TRANSFER_TIMEOUT_MS = 3_000;
+
+/** No provider of tokens can parse it. */
+const NO_TOKEN = 'etcd-warden';
 
 const DEACTIVATE = 2;
 const NOSPACE = 1;
@@ -141,11 +145,45 @@ export class MemberClient {
   /** Whether etcd would allow a snapshot, without starting one. This needs quorum. */
   async hasRootRole(signal?: AbortSignal): Promise<boolean> {
     try {
-      return await this.#call(ROLE_LIST, undefined, signal);
+      await this.#call(ROLE_LIST, undefined, signal);
+      return true;
     } catch (error) {
       if (error instanceof WardenError && error.code === 'permission-denied') return false;
       throw error;
     }
+  }
+
+  /**
+   * Needs neither credentials nor a quorum: with authentication, etcd rejects a local read that has no user. A client
+   * certificate can name a user, so the read then carries an invalid token, which etcd checks first.
+   */
+  async hasAuthentication(signal?: AbortSignal): Promise<boolean> {
+    const { requestTimeoutMs: timeoutMs, tls } = this.#access;
+    const read = { key: Buffer.from('health'), limit: 1n, keysOnly: true, serializable: true };
+    const isRejected = (token: string | undefined): Promise<boolean> =>
+      this.#attempt(calls.RANGE, read, { signal, token, timeoutMs }).then(() => false, showsAuthentication);
+    if (await isRejected(undefined)) return true;
+    if (tls?.certFile === undefined || !(await isRejected(NO_TOKEN))) return false;
+    if (!(await this.status(signal)).version.startsWith('3.4.')) return true;
+    // Early releases of 3.4 check a token without authentication too. A login tells, but needs a quorum.
+    const login = this.#attempt(calls.AUTHENTICATE, {}, { signal, token: undefined, timeoutMs });
+    return login.then(
+      () => true,
+      (error: unknown) => !authDisabled(upstreamMessage(error)) && showsAuthentication(error),
+    );
+  }
+
+  /** This call and the next two each append a raft entry, and need the root role. */
+  authNames(list: 'UserList' | 'RoleList', signal?: AbortSignal): Promise<string[]> {
+    return this.#read(list === 'UserList' ? calls.USER_LIST : ROLE_LIST, undefined, signal);
+  }
+
+  rolesOfUser(name: string, signal?: AbortSignal): Promise<string[]> {
+    return this.#read(calls.USER_ROLES, name, signal);
+  }
+
+  permissionsOfRole(name: string, signal?: AbortSignal): Promise<Permission[]> {
+    return this.#read(calls.ROLE_PERMISSIONS, name, signal);
   }
 
   /** A serializable page is a local read, which works without quorum. */
@@ -358,6 +396,12 @@ export class MemberClient {
     const { user } = this.#access;
     return explainCall(thrown, { endpoint: this.endpoint, method, user, signal, deadlineMs, tls: this.#credentials.tls });
   }
+}
+
+/** @throws any other error */
+function showsAuthentication(error: unknown): true {
+  if (error instanceof WardenError && ['login-failed', 'permission-denied'].includes(error.code)) return true;
+  throw error;
 }
 
 export async function withMember<T>(access: ClusterAccess, endpoint: string, work: (client: MemberClient) => Promise<T>): Promise<T> {

@@ -1,6 +1,7 @@
 /** Codecs for the etcd RPCs. See snapshot-call.ts for Snapshot, and watch-parser.ts for Watch. */
 import { create, type DescMessage, fromBinary, type MessageInitShape, type MessageShape, toBinary } from '@bufbuild/protobuf';
-import { BYTES, readBytes, readFields, readInt64, readUint64, skipValue, VARINT, varintBytes } from '../../mvcc/protobuf.ts';
+import { type Permission, permissionOf } from '../../mvcc/logins.ts';
+import { BYTES, Message, readBytes, readFields, readInt64, readUint64, skipValue, VARINT, varintBytes } from '../../mvcc/protobuf.ts';
 import * as rpc from '../proto/rpc_pb.ts';
 import type { Codec } from './channel.ts';
 import { parseHeader, parseWatchResponse, type WatchResponse } from './watch-parser.ts';
@@ -155,12 +156,24 @@ export const AUTH_REVISION: Codec<undefined, bigint> = {
   },
 };
 
-/** AuthRoleListRequest {}. With authentication enabled, every release serves it only to the root role. The roles are not decoded. */
-export const ROLE_LIST: Codec<undefined, true> = {
-  path: '/etcdserverpb.Auth/RoleList',
-  encode: () => Buffer.alloc(0),
-  decode: () => true,
-};
+/** With authentication enabled, every release serves the two lists only to the root role. */
+export const USER_LIST = authCodec('UserList', String);
+export const ROLE_LIST = authCodec('RoleList', String);
+export const USER_ROLES = authCodec('UserGet', String);
+export const ROLE_PERMISSIONS = authCodec('RoleGet', (bytes): Permission => permissionOf(new Message(bytes, 'a permission')));
+
+/** Request { name 1 }, which a list lacks, and Response { header 1, items 2 }. */
+function authCodec<Item>(method: string, parse: (bytes: Buffer) => Item): Codec<string | undefined, Item[]> {
+  return {
+    path: `/etcdserverpb.Auth/${method}`,
+    encode(name) {
+      if (name === undefined) return Buffer.alloc(0);
+      const bytes = Buffer.from(name);
+      return Buffer.concat([Buffer.from([0x0a, ...varintBytes(BigInt(bytes.length))]), bytes]);
+    },
+    decode: (bytes) => new Message(bytes, `a ${method} response`).all(2).map((item) => parse(item)),
+  };
+}
 
 /**
  * A transaction that only compares the empty key: TxnRequest { compare 1 }. etcd rejects it. A grpc-proxy with

@@ -19,6 +19,7 @@ import type { LocalMember } from '../host/types.ts';
 import { newJournal, type RebuildJournal } from '../journal.ts';
 import { predictMove } from '../kubeadm/adapt.ts';
 import { checkEndpoint, checkHealth } from '../kubeadm/api-server.ts';
+import { checkResumeLogins } from '../logins.ts';
 import { gathered } from '../plan.ts';
 import { type RebuildRequest, rebuildSteps } from '../rebuild.ts';
 import { type HostRun, perform, type PreparedRun, withSaveCommand } from './perform.ts';
@@ -101,6 +102,10 @@ export async function prepareResume(
   rebuild.running = decision.running;
   journal.done = journal.done.filter((step) => !decision.again.includes(step));
   const warnings = await checkResume(journal, host.context);
+  if (journal.mayHaveServed !== true) {
+    rebuild.acceptsNoAuth ||= request.options.acceptsNoAuth;
+    rebuild.logins = await checkResumeLogins(journal, { probe: gathered(host.readings, 'probe') }, host.context);
+  }
   const loss = await readResumeLoss(host, journal);
   return {
     warnings,

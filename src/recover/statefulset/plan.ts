@@ -1,6 +1,7 @@
 /** Gathers the facts that the decision requests about a StatefulSet, until it has a plan. Changes nothing but helper pods. */
 import { refused, WardenError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
+import type { DiskLogins } from '../../mvcc/logins.ts';
 import { decide } from '../decide/decide.ts';
 import { isDeclared } from '../decide/lost-flag.ts';
 import { asOldMember } from '../decide/pods/declarations.ts';
@@ -113,6 +114,11 @@ async function refuseOwnApiServer({ kubectl, set, helpers }: Session): Promise<v
     );
 }
 
+/** All pods have the same paths, so the PVC names each copy. */
+export function loginsOn(pods: readonly PodFacts[]): DiskLogins[] {
+  return pods.flatMap(({ claim, volume }) => (volume.kind === 'data' && volume.logins ? { ...volume.logins, name: claim } : []));
+}
+
 /** @param skipped the members whose data has turned out to be unusable */
 export async function readVerdictInput(
   { kubectl, command, width, signal, progress }: Session,
@@ -131,6 +137,7 @@ export async function readVerdictInput(
     isUnknown: pod.volume.kind === 'unknown' && !declared.includes(pod.name),
     members: namesOf(pods),
     others: others.flatMap(({ name, volume }) => (volume.kind === 'data' ? [{ name, ...volume }] : [])),
+    logins: loginsOn(pods.filter(({ name }) => name !== pod.name)),
     stopped: namesOf(readable.filter((each) => !each.isRunning)),
     ready: namesOf(readable.filter(isReady)),
     diagnosis: await diagnosePod(kubectl, pod, signal),

@@ -16,7 +16,7 @@ import { Refusal, type Rule } from '../decide/refusal.ts';
 /** Makes `recover` serve a task. */
 export const HELPER_VARIABLE = 'RECOVER_HELPER';
 /** Builds of one version can differ in their tasks. Raise this when a task changes. */
-export const PROTOCOL = 4;
+export const PROTOCOL = 5;
 /** An emptyDir with the etcd binary, and for copies of the database. */
 export const HELPER_DIRECTORY = '/recover';
 export const RECEIVED_DATABASE = `${HELPER_DIRECTORY}/received.db`;

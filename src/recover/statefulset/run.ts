@@ -4,6 +4,7 @@ import { stampOf } from '../../data-dir/moved-away.ts';
 import { asError, errorDetails, ERRORS, WardenError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
+import { loginLines } from '../../restore/logins/changes.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
 import { isOnReadableDisk } from '../decide/pods/loss.ts';
 import { rebuildOrder, RELEASE_ORDER, reopened, undoOrder } from '../decide/pods/progress.ts';
@@ -14,7 +15,7 @@ import { runSteps, stepsOf } from '../run/runner.ts';
 import type { AbandonedData } from './export.ts';
 import { checkPausing } from './gitops.ts';
 import { JOURNAL_SCHEMA, type PodJournal } from './journal.ts';
-import { examinedOf, journalOf, openHelper, podNamed, type Readings, readVerdictInput, verdictOf } from './plan.ts';
+import { examinedOf, journalOf, loginsOn, openHelper, podNamed, type Readings, readVerdictInput, verdictOf } from './plan.ts';
 import { conditionOf, type ExaminedPod, type PodState, readPodStates } from './pod-state.ts';
 import { createPvcs, recreatePod, releaseClaims, retainVolumes, waitUntil } from './pods.ts';
 import { checkNewPvcs, type Session } from './session.ts';
@@ -46,9 +47,10 @@ export async function prepareRebuild(session: Session, plan: SetRebuild | SetRes
   const run = { ...session, pods, loss: plan.loss };
   if (plan.action === 'rebuild') await checkSpace(session, plan, readings);
   const journal = plan.action === 'rebuild' ? newJournal(session, plan, readings) : reopened(journalOf(session), plan);
+  const loginWarnings = plan.action === 'resume' ? await checkLoginsAgain(session, journal, pods) : [];
   const steps: PodStep[] = stepsOf(rebuildOrder(session.shape, pods, journal), rebuildWorkOf(run, journal), journal.done);
   const touched = plan.touched.map(({ name }) => podNamed(name, pods));
-  const warnings = [...(await checkStop(session, plan)), ...(await checkNewPvcs(session, touched))];
+  const warnings = [...loginWarnings, ...(await checkStop(session, plan)), ...(await checkNewPvcs(session, touched))];
   return { plan, run, journal, steps, warnings };
 }
 
@@ -76,6 +78,25 @@ export async function perform({ plan, run, journal, steps }: PreparedRun, { loss
   } catch (error) {
     throw withPodState(signal.aborted ? signal.reason : error, journal, steps);
   }
+}
+
+/**
+ * Updates the logins in the journal.
+ * @returns the changes that the confirmed account lacks
+ */
+async function checkLoginsAgain(session: Session, journal: PodJournal, pods: readonly ExaminedPod[]): Promise<string[]> {
+  const { rebuild, stamp, successor, builder } = journal;
+  if (journal.mayHaveServed === true) return [];
+  const pod = podNamed(builder, pods);
+  const before = journal.before?.[builder] ?? { hasData: pod.volume.kind === 'data', movedBefore: pod.moved };
+  rebuild.acceptsNoAuth ||= session.command.acceptsNoAuth;
+  const others = loginsOn(pods.filter(({ name }) => name !== builder));
+  const elsewhere = others.filter(({ clusterId }) => clusterId !== successor);
+  const helper = await openHelper(session, pod);
+  const { logins } = await session.helpers.run(helper, 'checkLogins', { stamp, successor, before, rebuild, elsewhere });
+  rebuild.logins = logins;
+  const confirmed = journal.histories.omissions.map(({ message }) => message);
+  return loginLines(logins).filter((line) => !confirmed.includes(line));
 }
 
 /** The builder has checked its own volume. */

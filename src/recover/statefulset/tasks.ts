@@ -19,10 +19,12 @@ import type { RestoreRecord } from '../../format/types.ts';
 import type { ProcedureOutcome, StepNote } from '../../member/procedure.ts';
 import { openReplace } from '../../member/replace/replace.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
+import type { DiskLogins } from '../../mvcc/logins.ts';
 import { readIdentity } from '../../platform/instances/list.ts';
 import { checkDisk, isUnreadable } from '../../restore/candidates/choose.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
+import { readDiskLogins } from '../../restore/from-member/logins.ts';
 import type { LossAccount, OtherHistory } from '../../restore/loss/account/types.ts';
 import { listStoredData, readStoredCopies } from '../../restore/loss/stored.ts';
 import { isWithin } from '../../util/mounts.ts';
@@ -36,6 +38,7 @@ import { compareWithBackup, withRecords } from '../history.ts';
 import { detectDeletedOldData, listMovedData, listOldData, locateOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
 import type { LocalMember } from '../host/types.ts';
 import type { Rebuild } from '../journal.ts';
+import { checkResumeLogins } from '../logins.ts';
 import { AddressProbe } from '../old-cluster.ts';
 import { buildMember } from '../rebuild.ts';
 import { checkDiskSpace } from '../room.ts';
@@ -61,6 +64,12 @@ interface Move extends Pick<MovedData, 'stamp' | 'successor'> {
   readonly before: VolumeBefore;
   /** No data is moved without the account that the operator has seen. */
   readonly loss: LossAccount;
+}
+
+interface ResumedLogins extends Pick<Move, 'stamp' | 'successor'> {
+  readonly before: Pick<VolumeBefore, 'hasData' | 'movedBefore'>;
+  readonly rebuild: Rebuild;
+  readonly elsewhere: readonly DiskLogins[];
 }
 
 interface Built {
@@ -89,7 +98,17 @@ const POLL_MS = 250;
 
 /** The other tasks must also work while the store of the source is down. */
 export const READ_THE_SOURCE = ['decide', 'startReplace', 'restore'];
-export const USE_THE_STORES = [...READ_THE_SOURCE, 'inspect', 'observe', 'claim', 'publish', 'backup', 'withdraw', 'exportData'];
+export const USE_THE_STORES = [
+  ...READ_THE_SOURCE,
+  'inspect',
+  'observe',
+  'checkLogins',
+  'claim',
+  'publish',
+  'backup',
+  'withdraw',
+  'exportData',
+];
 
 export const TASKS = {
   /** Shows that the program runs in this image. */
@@ -123,7 +142,8 @@ export const TASKS = {
     const isSuperseded = graphOf(storedSuccessions(context)).isSuperseded(disk.clusterId ?? '');
     const objection = isSuperseded ? 'superseded' : comparison?.kind === 'other' ? 'other-history' : undefined;
     const memberIds = directory?.summary.members.map(({ id }) => hex(id)) ?? [];
-    const volume: Volume = { kind: 'data', disk, fingerprints: fingerprints ?? [], memberIds, objection };
+    const logins = await readDiskLogins(member, signal);
+    const volume: Volume = { kind: 'data', disk, fingerprints: fingerprints ?? [], memberIds, logins, objection };
     return { volume, moved, before: { ...before, history: historyMarkOf(volume) } };
   },
 
@@ -149,6 +169,13 @@ export const TASKS = {
       });
     const responding = await new AddressProbe(context.member, context).responses();
     return (await Promise.all(responding.map(({ endpoint }) => search(endpoint).catch(() => false)))).includes(true);
+  },
+
+  /** Checks the logins again for a resume, on the builder's volume. */
+  async checkLogins(input: ResumedLogins, context: TaskContext) {
+    const { rebuild, elsewhere, ...move } = input;
+    const probe = new AddressProbe(context.member, context);
+    return { logins: await checkResumeLogins({ ...movedOf(move, context.member), rebuild }, { probe, elsewhere }, context) };
   },
 
   async checkSpace(bytes: number, { member }: TaskContext): Promise<void> {
@@ -257,7 +284,10 @@ async function hasNeverJoined(member: LocalMember, signal: AbortSignal): Promise
   return (await records.catch(asError)) === undefined;
 }
 
-function movedOf({ before, ...move }: Move, member: LocalMember): MovedData & { readonly member: LocalMember } {
+function movedOf(
+  { before, ...move }: Pick<ResumedLogins, 'stamp' | 'successor' | 'before'>,
+  member: LocalMember,
+): MovedData & { readonly member: LocalMember } {
   return { ...move, movedBefore: before.movedBefore, member: { ...member, hasData: before.hasData } };
 }
 

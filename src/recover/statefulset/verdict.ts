@@ -9,6 +9,7 @@ import type { Evidence, LossAccount, OtherHistory } from '../../restore/loss/acc
 import type { ProcedureOutcome, StepDone } from '../../member/procedure.ts';
 import type { ReplaceTask } from '../../member/replace/replace.ts';
 import { stopIfRefused } from '../../member/rules.ts';
+import type { DiskLogins } from '../../mvcc/logins.ts';
 import { compareCopies, type DataCopy } from '../../restore/loss/compare.ts';
 import { readDiskCopy } from '../../restore/loss/copies.ts';
 import type { Proposal } from '../assess.ts';
@@ -52,6 +53,8 @@ export interface VerdictInput extends Pick<GatheredFacts, 'diagnosis'> {
   /** The members of all pods, and the usable data of the other ones. */
   readonly members: readonly string[];
   readonly others: readonly (VolumeData & { readonly name: string })[];
+  /** Those on the volumes of the other pods, also if their data is not usable. */
+  readonly logins: readonly DiskLogins[];
   /** The members whose etcd container does not run, and those whose container is ready. */
   readonly stopped: readonly string[];
   readonly ready: readonly string[];
@@ -158,7 +161,7 @@ async function planAs(member: LocalMember, input: VerdictInput, context: TaskCon
   const request: PlanRequest = {
     command: { mode: 'recover', named, lost, survivors: [] },
     member,
-    rebuild: { ...context.request, elsewhere, flags: [] },
+    rebuild: { ...context.request, elsewhere, loginsElsewhere: input.logins, flags: [] },
     fromCluster: { diagnosis, refine: (situation) => refine(situation, input, context.signal) },
     degraded: context.degraded,
     instance: undefined,

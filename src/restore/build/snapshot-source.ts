@@ -2,6 +2,7 @@
 import { type ContentOptions, hashPlain, hashStoredAndDecode } from '../../archive/decode.ts';
 import { TRAILER_LENGTH } from '../../archive/snapshot-receiver.ts';
 import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
+import { CONTENT_ERROR_CODES } from '../../boltdb/errors.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { type Backup, hadVerifiedContent } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
@@ -15,6 +16,7 @@ import { isAuthEnabled, readRootUsers, type RootUser } from '../../mvcc/auth.ts'
 import { type Head, readHead } from '../../mvcc/head.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
 import { isKubernetesKey } from '../../mvcc/kubernetes.ts';
+import { type Logins, readLogins } from '../../mvcc/logins.ts';
 import { readStoredMembers, type StoredMember } from '../../mvcc/members.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import { mainOf } from '../../mvcc/revision.ts';
@@ -193,6 +195,8 @@ export interface SnapshotSummary {
   readonly auth: boolean;
   /** Empty while authentication is disabled. */
   readonly rootUsers: readonly RootUser[];
+  /** Undefined if their records are damaged, which only a full read may report. */
+  readonly logins?: Logins | undefined;
   readonly members: readonly StoredMember[];
   readonly hasRemovedMembers: boolean;
 }
@@ -218,7 +222,13 @@ export async function summarizeSnapshot(file: RandomAccess, signal: AbortSignal)
   ]);
   const kubernetes = first?.hasKubernetes === true || (await laterSampleHasKubernetes(db, first, head.revision, signal));
   const rootUsers = auth ? await readRootUsers(db, signal) : [];
-  return { head, auth, members, hasRemovedMembers: removed.length > 0, kubernetes, rootUsers };
+  const logins = await readLogins(db, signal).catch(unlessDamaged);
+  return { head, auth, logins, members, hasRemovedMembers: removed.length > 0, kubernetes, rootUsers };
+}
+
+function unlessDamaged(error: unknown): undefined {
+  if (error instanceof WardenError && CONTENT_ERROR_CODES.has(error.code)) return undefined;
+  throw error;
 }
 
 /** Like `Promise.all`, but leaves no work running, and throws the error that is first in the list. */

@@ -14,7 +14,7 @@ import { command } from '../../util/quote.ts';
 import { resolveLocation } from '../build/directory/location.ts';
 import { newCluster } from '../build/identity.ts';
 import { readDataVersions } from '../disk-clusters.ts';
-import { contentArgs, restoreArgv } from '../plan/commands.ts';
+import { contentArgs, noAuthArgs, restoreArgv } from '../plan/commands.ts';
 import type { PlanInput } from '../plan/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
 
@@ -208,7 +208,8 @@ export function recoverCommandOf({ source }: RestoreOptions, { platform }: Prepa
 
 /** Returns the arguments for the same data, with the flags that protect the backup which the command takes or plans. */
 function repeatedArgsOf(source: RestoreOptions['source'], input: PlanInput): string[] {
-  return [...sourceArgsOf(source, input), ...input.sourceFlags, ...(input.backupFlags ?? []), ...contentArgs(input.content)];
+  const flags = [...input.sourceFlags, ...(input.backupFlags ?? []), ...contentArgs(input.content), ...noAuthArgs(input)];
+  return [...sourceArgsOf(source, input), ...flags];
 }
 
 export function sourceArgsOf(source: RestoreOptions['source'], input: PlanInput): string[] {

@@ -80,6 +80,7 @@ export function planInputOf(
     endpoints: (inputs.access?.endpoints ?? []).filter((endpoint) => !prepared.running.foreign.includes(endpoint)),
     owner: options.owner,
     acceptSuspect: options.acceptSuspect,
+    acceptsNoAuth: options.acceptsNoAuth,
     skipHashCheck: options.skipHashCheck && request.source.backup === undefined,
     sourceFlags: flags.source,
     signingFlags: flags.signing,

@@ -12,8 +12,9 @@ import type { Step } from '../../step.ts';
 import { compareNames, pushAll } from '../../util/values.ts';
 import { optionalFlag } from '../../util/quote.ts';
 import { ACCEPT_MISSING_WRITES } from '../from-member/reconstruction.ts';
+import type { LoginChanges } from '../logins/changes.ts';
 import { isListed } from '../membership.ts';
-import { contentArgs } from '../plan/commands.ts';
+import { contentArgs, noAuthArgs } from '../plan/commands.ts';
 import { besideOriginal, formerMemberWarnings, keepOffSteps, omittedMemberWarnings } from '../plan/old-members.ts';
 import { planRestore } from '../plan/plan.ts';
 import { type PlannedSurvivor, withAcceptance, withSurvivor } from '../plan/survivor.ts';
@@ -22,6 +23,7 @@ import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreO
 import { findLeftOutNotes, type PreviewOptions, previewPrepared, v2WarningsOf } from './preview.ts';
 import type { Preview } from '../preview/preview.ts';
 import { absentMemberWarnings, findRejoining, loneRestoreOf, memberOptionsOf } from './absent-members.ts';
+import { checkRestoreLogins } from './logins.ts';
 import { inspectOldData, type OldData, refuseForeignData, sourceArgsOf } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
 import { quotaWarningsOf } from './quota.ts';
@@ -50,6 +52,7 @@ export interface PlannedRestore {
   readonly shorter: readonly Step[];
   /** Undefined for a member's data, which is the current state. */
   readonly preview: Preview | undefined;
+  readonly logins: LoginChanges | undefined;
   /** The data on this host that the plan moves aside. */
   readonly replaced: OldData['paths'];
 }
@@ -107,7 +110,9 @@ export async function runPlan(
 
     const preview = survivor ? undefined : await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context);
     const shorter = [...putBackSteps(input, preview, warden), ...recoverSteps(options, prepared, input, warden)];
-    return { prepared, plan, shorter, preview, replaced: old.paths };
+    const { changes: logins, refusal } = await checkRestoreLogins(options, prepared, old.paths, inputs, context);
+    const refusals = refusal === undefined ? prepared.refusals : [refusal, ...prepared.refusals];
+    return { prepared: { ...prepared, refusals }, plan, shorter, preview: preview && { ...preview, logins }, logins, replaced: old.paths };
   } finally {
     await forAll.close();
   }
@@ -245,5 +250,10 @@ function recoverSteps(
   // Without a source, it finds the same disk.
   const source = options.foundIn === undefined ? sourceArgsOf(options.source, input) : [];
   const content = contentArgs({ ...options.content, revision: input.content.revision });
-  return [{ title: 'one command on this host replaces this plan, and asks first', commands: [warden('recover', ...source, ...content)] }];
+  return [
+    {
+      title: 'one command on this host replaces this plan, and asks first',
+      commands: [warden('recover', ...source, ...content, ...noAuthArgs(input))],
+    },
+  ];
 }

@@ -8,6 +8,7 @@ import { hasKeysOutsideDatabase } from '../prepare/leases.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import { ADVISORY_SEARCH_MS, readSourceKeys } from '../prepare/source-keys.ts';
 import type { Preview, PreviewInputs } from '../preview/preview.ts';
+import { previewLogins } from './logins.ts';
 
 export type PreviewOptions = Pick<PreviewInputs, 'keyPrefix' | 'names' | 'timeoutMs'>;
 
@@ -22,7 +23,8 @@ export async function runPreview(
     const leftOutNotes = await findLeftOutNotes(options, prepared, inputs, context);
     const warnings = [...prepared.warnings, ...v2WarningsOf(prepared), ...prepared.leases.notes, ...prepared.leases.warnings];
     for (const text of [...(prepared.chosen?.notes ?? []), ...warnings, ...leftOutNotes]) note(text);
-    return await previewPrepared(prepared, inputs, { ...preview, store: options.store }, context);
+    const ofKeys = await previewPrepared(prepared, inputs, { ...preview, store: options.store }, context);
+    return { ...ofKeys, logins: await previewLogins(prepared, inputs, context) };
   } finally {
     await prepared.close();
   }

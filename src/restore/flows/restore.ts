@@ -7,6 +7,7 @@ import type { UsedSettings } from '../../platform/settings.ts';
 import { CONTROL_PLANE, heldPathOf, manifestPathOf } from '../../platform/static-pods.ts';
 import type { OnSwap } from '../build/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
+import type { LoginChanges } from '../logins/changes.ts';
 import type { LossAccount } from '../loss/account/types.ts';
 import { findRestoreSaveWarnings } from '../loss/save-command.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
@@ -17,6 +18,7 @@ import type { HostState, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import { findLeftOutNotes, v2WarningsOf } from './preview.ts';
 import { findRollbacks, type Rollback } from '../rollback.ts';
+import { checkRestoreLogins } from './logins.ts';
 import {
   findNotReplaced,
   findReplaceRefusal,
@@ -53,6 +55,7 @@ export interface FinishedRestore {
   /** Its source is closed. */
   readonly prepared: PreparedRestore;
   readonly performed: PerformedRestore;
+  readonly logins: LoginChanges | undefined;
   /** Contains the steps that remain. */
   readonly plan: RestorePlan;
   /** Those steps, for one screen. Undefined in a StatefulSet. */
@@ -83,7 +86,9 @@ export async function runRestore(
     const detected = planInputOf(options, prepared, inputs, run.flags, context);
     // This comes first, so that nobody stops etcd for a restore that would not replace its data.
     const notReplacing = await findReplaceRefusal(options, prepared, old, detected);
-    throwFirstRefusal([...(notReplacing === undefined ? [] : [notReplacing]), ...prepared.refusals], run);
+    const { changes: logins, refusal: noAuth } = await checkRestoreLogins(options, prepared, old.paths, inputs, context);
+    const refusals = [notReplacing, noAuth, ...prepared.refusals].filter((refusal) => refusal !== undefined);
+    throwFirstRefusal(refusals, run);
     for (const text of [...prepared.notes, ...warnings]) run.note(text);
 
     const canCancel = run.isPrompted && old.paths.length > 0;
@@ -97,7 +102,7 @@ export async function runRestore(
     let loss: LossAccount | null = null;
     if (old.paths.length > 0) {
       const { readRestoreLoss } = await import('../loss/restore.ts');
-      loss = await readRestoreLoss({ source: options.source, prepared, replaced: old.paths }, inputs, context);
+      loss = await readRestoreLoss({ source: options.source, prepared, replaced: old.paths, logins }, inputs, context);
       const newer = await findNewerData(options, inputs, run.search, context);
       run.showLoss(loss, newer);
       refuseForeignData(old.doubts, { isNamed: options.dataDir !== undefined, isPrompted: run.isPrompted });
@@ -130,6 +135,7 @@ export async function runRestore(
     return {
       prepared,
       performed,
+      logins,
       plan,
       brief,
       rollbacks: await findAllRollbacks(done, context.now()),

@@ -4,7 +4,7 @@
  * Sources: raft/raftpb (Entry), api/etcdserverpb/raft_internal.proto and rpc.proto, 3.4 to 3.7.
  */
 import type { KeyValue } from '../../mvcc/key-value.ts';
-import { BYTES, readBytes, readFields, readInt64, skipValue, VARINT } from '../../mvcc/protobuf.ts';
+import { Message } from '../../mvcc/protobuf.ts';
 import { pushAll } from '../../util/values.ts';
 
 export interface Put {
@@ -72,7 +72,7 @@ const V2_METHOD = 2;
 const DEACTIVATE_ALARM = 2n;
 const EMPTY: Buffer = Buffer.alloc(0);
 
-function requestOf(entry: Message): Message {
+export function requestOf(entry: Message): Message {
   // Other types change the membership.
   const data = new Message(entry.number(ENTRY.type) === 0n ? entry.bytes(ENTRY.data) : EMPTY);
   return data.all(V2_METHOD).length === 0 ? data : new Message(EMPTY);
@@ -149,39 +149,4 @@ function putOf(put: Message): Put {
     value: put.number(PUT.ignoreValue) === 0n ? put.bytes(PUT.value) : undefined,
     lease: put.number(PUT.ignoreLease) === 0n ? put.number(PUT.lease) : undefined,
   };
-}
-
-export class Message {
-  readonly #numbers = new Map<number, bigint>();
-  readonly #bytes = new Map<number, Buffer[]>();
-
-  constructor(bytes: Buffer) {
-    readFields({ bytes, at: 0, what: 'a raft log entry' }, (field, tag, cursor) => {
-      if ((tag & 7) === VARINT) this.#numbers.set(field, readInt64(cursor));
-      else if ((tag & 7) === BYTES) this.#addBytes(field, readBytes(cursor));
-      else skipValue(cursor, tag);
-    });
-  }
-
-  #addBytes(field: number, value: Buffer): void {
-    const earlier = this.#bytes.get(field);
-    if (earlier === undefined) this.#bytes.set(field, [value]);
-    else earlier.push(value);
-  }
-
-  number(field: number): bigint {
-    return this.#numbers.get(field) ?? 0n;
-  }
-
-  all(field: number): Buffer[] {
-    return this.#bytes.get(field) ?? [];
-  }
-
-  bytes(field: number): Buffer {
-    return this.all(field)[0] ?? EMPTY;
-  }
-
-  messages(field: number): Message[] {
-    return this.all(field).map((bytes) => new Message(bytes));
-  }
 }

@@ -12,8 +12,8 @@ import { hex } from '../../etcd/ids.ts';
 import { updateCrc32c } from '../../mvcc/crc32c/crc32c.ts';
 import { readMetaBucket } from '../../mvcc/head.ts';
 import { readStoredMembers, type StoredMember } from '../../mvcc/members.ts';
+import { Message } from '../../mvcc/protobuf.ts';
 import type { SmallBucket } from '../build/database/cluster.ts';
-import { Message } from './entry-writes.ts';
 import { appliedIn } from './inspect.ts';
 import { findLostLogEnd, type RaftLog, readEntries, readRaftLog } from './raft-log.ts';
 

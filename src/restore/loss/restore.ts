@@ -29,7 +29,7 @@ import {
   readUndoneCopies,
 } from './stored.ts';
 
-interface Replacing {
+interface Replacing extends Pick<KeptSource, 'logins'> {
   readonly source: RestoreOptions['source'];
   readonly prepared: PreparedRestore;
   /** The data that is moved aside. */
@@ -40,7 +40,7 @@ interface Replacing {
 
 /** @throws only when the signal aborts */
 export async function readRestoreLoss(
-  { source, prepared, replaced, others = [] }: Replacing,
+  { source, prepared, replaced, logins, others = [] }: Replacing,
   inputs: RestoreInputs,
   { signal, now }: JobContext,
 ): Promise<LossAccount> {
@@ -51,6 +51,7 @@ export async function readRestoreLoss(
     dropsLog: (prepared.survivor?.lostEntries ?? 0) > 0,
     only: only.map(String),
     without: without.map(String),
+    logins,
   };
   const stored = inputs.catalog && (await listStoredData(inputs.catalog, inputs, signal));
   const inStores = stored === undefined ? [] : await readStoredCopies(stored, openBackupsOf(stored.catalog), signal);
@@ -90,7 +91,7 @@ export function fixedSourceOf(source: RestoreOptions['source'], { request, chose
 
 // Makes the account of a plan. Unlike a restore, a plan may be made while the old members still run.
 
-interface Planned extends Pick<Replacing, 'source' | 'prepared' | 'replaced'> {
+interface Planned extends Pick<Replacing, 'source' | 'prepared' | 'replaced' | 'logins'> {
   readonly preview: Preview | undefined;
   /** The data directories that other hosts reported. */
   readonly elsewhere: readonly DataSource[];
@@ -107,7 +108,7 @@ export interface PlanLoss {
  * @throws only when the signal aborts
  */
 export async function readPlanLoss(planned: Planned, inputs: RestoreInputs, context: JobContext): Promise<PlanLoss | undefined> {
-  const { source, prepared, preview, elsewhere } = planned;
+  const { source, prepared, preview, elsewhere, logins } = planned;
   const { signal } = context;
   const isClone = prepared.replacement.original.length > 0;
   if ('member' in source || (isClone && planned.replaced.length === 0)) return undefined;
@@ -127,7 +128,7 @@ export async function readPlanLoss(planned: Planned, inputs: RestoreInputs, cont
     abandoned.map(async (disk) => withHistory(await readDiskCopy(disk, signal), { remainsIn: disk.dataDir })),
   );
   const others = [...members, ...onDisks, ...elsewhere.map(reportedCopyOf)];
-  return { account: await readRestoreLoss({ source, prepared, replaced, others }, inputs, context), hasQuorum };
+  return { account: await readRestoreLoss({ source, prepared, replaced, logins, others }, inputs, context), hasQuorum };
 }
 
 async function readNewestMember(

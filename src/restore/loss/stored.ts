@@ -10,6 +10,7 @@ import { readStoredChanges, type StoredChanges } from '../../changes/segments/se
 import { withTimeout } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { lossSentences, type Reconstruction, type ValueCheck } from '../from-member/reconstruction.ts';
+import { type LoginChanges, loginOmissionsOf } from '../logins/changes.ts';
 import type { RestoreInputs } from '../prepare/prepare.ts';
 import { openGenerationsOf, undoneWithNewerData } from './account/evidence.ts';
 import type { Omission } from './account/types.ts';
@@ -135,6 +136,8 @@ export interface KeptSource {
   /** The prefixes of `--only` and `--without`. */
   readonly only: readonly string[];
   readonly without: readonly string[];
+  /** Undefined if no change was found. Older journals lack it. */
+  readonly logins?: LoginChanges | undefined;
 }
 
 /** @throws only when the signal aborts */
@@ -168,11 +171,11 @@ export function isWholeDisk(source: FixedSource, dataDir: string): boolean {
 }
 
 /** Returns what the new data lacks of its own source. */
-export function omissionsOf({ source, only, without }: KeptSource): Omission[] {
+export function omissionsOf({ source, only, without, logins }: KeptSource): Omission[] {
   const messages = source.kind === 'disk' ? lossSentences(source.reconstruction) : [];
   if (only.length > 0) messages.push(`all keys that do not start with ${only.join(' or ')}`);
   if (without.length > 0) messages.push(`all keys that start with ${without.join(' or ')}`);
-  return messages.map((message) => ({ certainty: 'lost', message }));
+  return [...loginOmissionsOf(logins), ...messages.map((message): Omission => ({ certainty: 'lost', message }))];
 }
 
 /** The cluster went on after a copy was made of it, and nothing in sight has to show that. */

@@ -100,9 +100,14 @@ export function restoreArgv(
     ...(input.requestedBuilder === 'auto' ? [] : ['--builder', input.requestedBuilder]),
     ...(input.owner === undefined ? [] : ['--owner', input.owner]),
     ...(input.acceptSuspect ? ['--accept-suspect'] : []),
+    ...noAuthArgs(input),
     ...(input.skipHashCheck === true ? ['--skip-hash-check'] : []),
     ...(target.replace ? ['--replace'] : []),
   ];
+}
+
+export function noAuthArgs({ acceptsNoAuth }: PlanInput): string[] {
+  return acceptsNoAuth === true ? ['--accept-no-auth'] : [];
 }
 
 /** Returns the arguments that read and verify the data of the restore, and print it to standard output. */

@@ -108,6 +108,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   /** The private directory for copies of the data. It has the same path on each host. */
   readonly stagingDir: string;
   readonly source: PlanSource;
+  /** Only an operator accepts that: a plan never adds the flag itself. */
+  readonly acceptsNoAuth?: boolean | undefined;
   /** The `quota-backend-bytes` for an etcd that is started manually. Undefined if it is unknown, and the default is enough. */
   readonly quota?: string | undefined;
   /** By member: the TLS flags for such an etcd, if this host shows them. */

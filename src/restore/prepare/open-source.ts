@@ -21,6 +21,7 @@ import { chooseRecoveryPoint, type ChooseRecoveryPointOptions, type ChosenRecove
 import { asksForLatest, asksForLogEnd, type BackupSelector, namesBackupId } from '../choose-backup.ts';
 import { findNamedDirectories } from '../disk-clusters.ts';
 import { withCheckedValues } from '../from-member/check-values.ts';
+import { readLoginsWithLog } from '../from-member/logins.ts';
 import type { Survivor } from '../from-member/survivor.ts';
 import { basesOf, openMember } from './open-member.ts';
 import { flawedBackupNotes, passedOverNotes, unlistedWarnings } from './passed-over.ts';
@@ -30,7 +31,7 @@ import type { FileSelector, MemberSelector, PreparedRestore, RestoreInputs, Rest
 
 const MAX_LISTED_IDS = 3;
 
-export interface OpenedSource extends Pick<PreparedRestore, 'notes' | 'summary'> {
+export interface OpenedSource extends Pick<PreparedRestore, 'notes' | 'summary' | 'logins'> {
   readonly source: RestoreSource;
   /** Undefined means the newest revision of the source. */
   readonly revision: bigint | undefined;
@@ -88,7 +89,8 @@ async function openSurvivor({ member, revision }: MemberSelector, inputs: Restor
   const survivor = { name, usedBy, noEtcd, etcdOrigin, lostEntries, refusal, log, reconstruction, valueCheck };
   const passedOver = inputs.catalog === undefined ? [] : flawedBackupNotes(inputs.catalog, directory.writtenMs);
   const warnings = unlistedWarnings(inputs, directory.writtenMs);
-  return { source, summary, revision, notes: [...notes, ...passedOver], passedOver, warnings, survivor, clusterId };
+  const logins = lostEntries > 0 ? summary.logins : await readLoginsWithLog(directory, context.signal);
+  return { source, summary, logins, revision, notes: [...notes, ...passedOver], passedOver, warnings, survivor, clusterId };
 }
 
 async function openBackup(

@@ -62,6 +62,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
         passedOver: opened.passedOver ?? [],
         warnings: opened.warnings ?? [],
         summary: opened.summary,
+        logins: opened.logins ?? opened.summary?.logins,
         leases,
         close: () => opened.source.close(),
       };

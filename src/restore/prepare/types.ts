@@ -3,6 +3,7 @@ import type { LatestGuard } from '../../backup/series/latest.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { WardenError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
+import type { Logins } from '../../mvcc/logins.ts';
 import type { ValueCheckOptions } from '../from-member/reconstruction.ts';
 import type { DataDirOptions } from '../from-member/data-dir-source.ts';
 import type { Survivor } from '../from-member/survivor.ts';
@@ -50,6 +51,8 @@ export interface RestoreOptions
   readonly owner: string | undefined;
   /** Works as in etcdutl, and applies only to files. */
   readonly skipHashCheck: boolean;
+  /** The restore may turn authentication off. */
+  readonly acceptsNoAuth?: boolean | undefined;
 }
 
 export interface RestoreInputs {
@@ -85,6 +88,8 @@ export interface PreparedRestore {
   readonly survivor: Survivor | undefined;
   /** Undefined when the first pages of the backup could not be read. */
   readonly summary: SnapshotSummary | undefined;
+  /** Those of the restored data, with the changes in a member's raft log. Undefined if they cannot be read. */
+  readonly logins?: Logins | undefined;
   /** Its notes are among {@link notes} too. */
   readonly leases: LeaseAdvice;
   /** The highest revision that the stores, the replaced data or the running members show. */

@@ -33,6 +33,7 @@ import {
 } from './compare.ts';
 import { continuesHistory, openData, type OpenedData } from './open-data.ts';
 import { dataTimeMs } from '../../changes/recovery-window.ts';
+import type { LoginChanges } from '../logins/changes.ts';
 import { type NewerRestorePoint, newerRestorePoints } from './newer-restore-points.ts';
 
 export interface PreviewInputs extends RecoveryPointInputs {
@@ -67,6 +68,8 @@ export interface Preview {
   readonly compared:
     | (UndoneChanges & { readonly with: CurrentData; readonly counts: DiffCounts; readonly part: ComparedPart | undefined })
     | undefined;
+  /** Undefined if no change was found. The caller compares them. */
+  readonly logins?: LoginChanges | undefined;
   /** Why the comparison failed or is incomplete. */
   readonly error: ErrorDetails | undefined;
 }

@@ -27,6 +27,7 @@ import type { Step } from '../../../step.ts';
 import { command } from '../../../util/quote.ts';
 import { formatBytes } from '../../../util/units.ts';
 import type { CommandResult } from '../../command.ts';
+import { loginsText } from '../../output/loss.ts';
 import { labelled, verbatim } from '../../output/text.ts';
 import { clusterJson, confirmScreen, healthyResult, resultOf, type Screen, stepProgressOf, type Subject } from '../call.ts';
 import type { RecoverInvocation } from '../flags.ts';
@@ -122,6 +123,7 @@ export async function resume(call: SetCall, plan: SetResume): Promise<CommandRes
     json: {
       oldClusters: plan.clusters.map(clusterJson),
       source: { ...sourceJson(confirmed.source), revision: revision ?? null },
+      logins: confirmed.logins ?? null,
       ...podsJson(session, pods),
     },
   };
@@ -165,7 +167,7 @@ async function confirmAndRun(call: SetCall, prepared: PreparedRun, screen: Scree
   };
   return resultOf(subject, screen, outcome, {
     summary: `RECOVERED: cluster ${clusterId} runs from revision ${revision}, and ${ready} of ${pods.length} pods are ready.`,
-    details: uncheckedText(journal.rebuild.source),
+    details: [uncheckedText(journal.rebuild.source), loginsText(journal.rebuild.logins)],
     next: [...(isComplete ? [] : [late]), ...restartSteps(journal, 'recovered')],
     later: retainedSteps(session, journal.retained),
     kept,

@@ -35,6 +35,7 @@ const NOT_FOR_EXPORT = ['undo', 'dryRun', 'lost', 'latest', 'at', 'revision', 'o
 const FORWARDED: readonly string[] = [
   ...SOURCE_OPTIONS,
   ...(['store', 'salvage', 'acceptMissingWrites', 'acceptSuspect', 'acceptUnsigned', 'degraded', 'timeout'] satisfies Option[]),
+  'acceptNoAuth' satisfies Option,
   ...(['bumpRevision', 'markCompacted', 'bump', 'keepLeaderKeys', 'only', 'without', 'defragmented', 'etcdVersion'] satisfies Option[]),
 ];
 
@@ -61,6 +62,7 @@ export function sessionRequestOf(invocation: RecoverInvocation): SessionRequest 
       named: namedSourceOf(invocation),
       lost: options.lost ?? [],
       wanted: options.fromDataDir ?? options.member,
+      acceptsNoAuth: options.acceptNoAuth,
     },
     isReadOnly: options.dryRun === true || isExport,
     timeoutMs: durationOption(invocation, 'timeout', 1),

@@ -1,4 +1,5 @@
 /** The facts from which `recover --statefulset` decides, and its decisions. They are plain data, and IDs are in hex. */
+import type { DiskLogins } from '../../../mvcc/logins.ts';
 import type { Evidence, History, LossAccount, Omission, OtherHistory } from '../../../restore/loss/account/types.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
 import type { BumpReversal, Command, ConfirmedRebuild, Observation, OldCluster, PastRebuild, RecoveryStepName } from '../types.ts';
@@ -8,6 +9,8 @@ export interface VolumeData {
   readonly disk: DataSource;
   readonly fingerprints: readonly string[];
   readonly memberIds?: readonly string[];
+  /** Undefined if they cannot be read. */
+  readonly logins?: DiskLogins | undefined;
   /** What the stores say against it: the newest backup has another history, or a recovery has superseded this cluster. */
   readonly objection: 'other-history' | 'superseded' | undefined;
 }
@@ -134,6 +137,7 @@ export interface SetCommand extends Pick<Command, 'named' | 'lost'> {
   readonly mode: 'recover' | 'undo';
   /** The value of `--from-data-dir` or `--member`. */
   readonly wanted: string | undefined;
+  readonly acceptsNoAuth?: boolean | undefined;
 }
 
 export interface SetFacts {
