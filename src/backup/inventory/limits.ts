@@ -17,6 +17,7 @@ export interface BackupLimit {
     | 'encryption-key-removed'
     | 'encryption-keys-untried'
     | 'identity-mismatch'
+    | 'backups-unreadable'
     | 'backups-dropped'
     | 'store-filling'
     | 'store-ephemeral'

@@ -14,6 +14,8 @@ import { type BackupInventory, inventoryOf, type InventoryOptions, reviewLimits,
 import { type LastListing, readLastListing, saveListing } from './last-listing.ts';
 import { probeOwnerIfUnaccepted } from '../../changes/probe-owner.ts';
 import { readRunDays } from '../../runs/read-days.ts';
+import { describeUnreadable, findUnreadableBackups } from '../unreadable-backups.ts';
+import type { BackupLimit } from './limits.ts';
 import { timelineStartOf, withRecordedDays } from './timeline.ts';
 
 export interface InventoryRequest {
@@ -58,7 +60,11 @@ export async function takeInventory(
   for (const { store, message } of found) context.logger.error({ store, reason: message }, 'stored objects were deleted or damaged');
   await saveListing(after, cluster, context);
   const verification = verificationPolicy(cluster, context.now());
-  const { inventory } = await reviewListing(listing, after, cluster, context, { clusterId: request.clusterId, verification });
+  const { inventory } = await reviewListing(listing, after, cluster, context, {
+    clusterId: request.clusterId,
+    verification,
+    savesCache: true,
+  });
   if (request.withoutTimeline === true) return inventory;
 
   const nowMs = context.now().getTime();
@@ -76,7 +82,7 @@ export async function reviewListing(
   last: LastListing,
   cluster: ClusterConfig,
   context: InventoryContext,
-  { clusterId, verification }: Pick<InventoryOptions, 'clusterId' | 'verification'>,
+  { clusterId, verification, savesCache = false }: Pick<InventoryOptions, 'clusterId' | 'verification'> & { readonly savesCache?: boolean },
 ): Promise<ReviewedListing> {
   const now = context.now();
   const { limits, notes } = await reviewLimits(catalog, cluster, context);
@@ -86,12 +92,26 @@ export async function reviewListing(
     verification,
     now,
     changes,
-    limits: [...limits, ...(await reviewIdentity(catalog, cluster, context))],
+    limits: [...limits, ...(await reviewDecryption(catalog, cluster, context, savesCache))],
     clusterId,
     newestChange: last.newestChange,
   });
   const directories = cluster.backup.stores.filter((name) => context.config.stores[name]?.type === 'local');
   return { inventory: { ...inventory, directories, losses: last.losses }, notes };
+}
+
+/** While the newest backup cannot be decrypted, its finding stands for the older ones too. */
+async function reviewDecryption(
+  catalog: Listing['catalog'],
+  cluster: ClusterConfig,
+  context: InventoryContext,
+  savesCache: boolean,
+): Promise<BackupLimit[]> {
+  const mismatch = await reviewIdentity(catalog, cluster, context);
+  const isWatched = !Object.hasOwn(context.config.clusters, cluster.name);
+  if (mismatch.length > 0 || isWatched) return mismatch;
+  const unreadable = await findUnreadableBackups(catalog, cluster, context, { savesCache });
+  return unreadable.length === 0 ? [] : [{ code: 'backups-unreadable', message: describeUnreadable(unreadable, cluster) }];
 }
 
 async function listStores(

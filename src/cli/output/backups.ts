@@ -21,6 +21,8 @@ export interface BackupRow {
   readonly retention: string;
   /** What other backups have and this one lacks. */
   readonly lacks?: readonly string[];
+  /** No identity of this host decrypts it. */
+  readonly isUnreadable?: boolean;
   readonly nowMs: number;
   readonly unreachable: readonly string[];
 }
@@ -35,7 +37,7 @@ export const BACKUP_COLUMNS: readonly Column<BackupRow>[] = [
   { title: 'GENERATION', type: 'number', value: 'generation' },
   { title: 'STATE', value: ({ backup, lacks = [] }) => [stateOf(backup), ...lacks].join(', ') },
   { title: 'STORES', value: storesOf },
-  { title: 'VERIFIED', value: ({ backup }) => sameOrEach(levelsOf(backup)) || 'no' },
+  { title: 'VERIFIED', value: ({ backup, isUnreadable }) => (isUnreadable === true ? 'UNREADABLE' : sameOrEach(levelsOf(backup)) || 'no') },
   { title: 'RETENTION', spare: 3, hasCommands: true, value: 'retention' },
   { title: 'LABEL', wrap: true, spare: 2, value: ({ backup }) => labelOf(backup) },
 ];
@@ -45,6 +47,7 @@ const TERMS: Readonly<Record<string, string>> = {
   proved: "verified as intact, and its hash matched a live member's",
   content: 'verified as intact, but not compared with a live member',
   stored: 'only the checksum of the stored file was verified',
+  UNREADABLE: 'no age identity of this host decrypts it, so it cannot be restored here',
   suspect: "damaged, or different from the members' data; it is kept, but not restored by default",
   generation: 'the backups of one history of the cluster; a restore, rebuild or rollback starts the next',
 };
@@ -54,8 +57,8 @@ export function legendOf(words: readonly (string | false | undefined)[]): string
   return Object.entries(TERMS).flatMap(([term, meaning]) => (words.includes(term) ? `${term} = ${meaning}` : []));
 }
 
-export function termsOf({ backup, generation }: BackupRow): (string | false)[] {
-  const levels = levelsOf(backup).map(([, level]) => level);
+export function termsOf({ backup, generation, isUnreadable }: BackupRow): (string | false)[] {
+  const levels = isUnreadable === true ? ['UNREADABLE'] : levelsOf(backup).map(([, level]) => level);
   return [...levels, backup.suspect !== undefined && 'suspect', generation !== undefined && 'generation'];
 }
 

@@ -40,6 +40,7 @@ export interface StatusReport extends StatusFacts {
 /** Neither the findings' headlines nor the lines about the backups show the values of these. */
 const DETAILED_CODES: ReadonlySet<Finding['code']> = new Set([
   'backups-stopped',
+  'backups-unreadable',
   'changes-broken',
   'identity-mismatch',
   'verification-failed',

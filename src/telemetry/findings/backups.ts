@@ -229,6 +229,14 @@ export const BACKUP_FINDINGS = {
     act: 'Add the new identity to the identity file. Or add the public key of this identity to `encryption.recipients` wherever backups are taken, and take a backup. If only other hosts should decrypt, remove the identity from this host.',
     behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'soon', alert: 'none-shortfall-alerts' },
   },
+  'backups-unreadable': {
+    verdict: 'warn',
+    endangersRestore: 'partly',
+    title: 'the age identity of this host cannot decrypt older backups',
+    why: 'They are intact, but unless their identity exists elsewhere, nobody can restore them.',
+    act: 'Append the old identity to the identity file, and keep it until retention has removed these backups. `etcd-warden list` marks them. If the identity is lost, delete them.',
+    behavior: { ...TRACKED_BY_DAEMON, needs: ['its-store'] },
+  },
   'signing-stopped': {
     verdict: 'warn',
     endangersRestore: 'partly',

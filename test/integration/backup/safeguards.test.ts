@@ -223,11 +223,21 @@ test('after half a key rotation, backups go on and fail, and the last one that t
   expect(await warden('status')).toMatchObject({ code: 1, stdout: expect.stringContaining(identityFile) });
   expect(await findings()).toContain('identity-mismatch');
 
+  // Without the old key, the older backup is lost to this host. A host with only recipients cannot tell.
+  const nextFile = join(directory, 'next.txt');
+  writeFileSync(nextFile, `${next}\n`, { mode: 0o600 });
+  const dropped = configure('rotation', { encryption: { recipients, identityFile: nextFile } });
+  expect(await dropped.findings()).toContain('backups-unreadable');
+  const rows = (await dropped.warden('list')).stdout.split('\n').filter((line) => /^\d.*UNREADABLE/.test(line));
+  expect(rows).toEqual([expect.stringContaining(readable.id)]);
+  expect(await configure('rotation', { encryption: { recipients } }).findings()).not.toContain('backups-unreadable');
+
   // The stores have no trace of it: a host with both keys is healthy, and prunes the old backup.
   const bothFile = join(directory, 'both.txt');
   writeFileSync(bothFile, `${readFileSync(identityFile, 'utf8')}\n${next}\n`, { mode: 0o600 });
   const finished = configure('rotation', { encryption: { recipients, identityFile: bothFile } });
   expect((await finished.warden('status')).code).toBe(0);
+  expect(await finished.findings()).not.toContain('backups-unreadable');
   expect((await finished.warden('prune')).code).toBe(0);
   expect(await finished.listed()).not.toContain(readable.id);
 });

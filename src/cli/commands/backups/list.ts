@@ -68,6 +68,7 @@ export const definition = defineCommand({
       invocation,
       async ({ stores, cluster, settings, catalog: listed }) => {
         const { previewVerdicts } = await import('../../../backup/cleanup/verdicts.ts');
+        const { describeUnreadable, findUnreadableBackups } = await import('../../../backup/unreadable-backups.ts');
         const { rulesByStore } = await import('../../../retention/apply.ts');
         const { readChangesAndBases } = await import('../../../changes/cluster-changes.ts');
         const { windowJson } = await import('../../../changes/recovery-window.ts');
@@ -79,11 +80,13 @@ export const definition = defineCommand({
         const byId = Map.groupBy(verdicts, ({ id }) => id);
         const generations = catalog.generations.filter(({ state }) => state !== 'imported').map(({ id }) => id);
         const lacksOf = describeLacks(catalog.backups, (settings?.encryption.recipients.length ?? 0) > 0);
+        const unreadable = await findUnreadableBackups(catalog, settings, invocation.context);
         const rows = catalog.backups.map((backup): BackupRow => ({
           backup,
           generation: generations.length > 1 && !isImported(backup) ? generations.indexOf(backup.generationId) + 1 : undefined,
           retention: sameOrEach((byId.get(backup.id) ?? []).map(({ store, action, reasons }) => [store, `${action}: ${reasons[0] ?? ''}`])),
           lacks: lacksOf(backup),
+          isUnreadable: unreadable.includes(backup),
           nowMs: now.getTime(),
           unreachable: catalog.unreachable.map(({ store }) => store),
         }));
@@ -91,11 +94,13 @@ export const definition = defineCommand({
         const rejection = allRejectedText(catalog);
         const absence = rows.length === 0 && (rejection ?? (await describeMissingBackups(cluster, stores, invocation.context)));
         const notes = [...catalogNotes(catalog), ...changeLogNotes(catalog, changes, now.getTime())];
+        if (settings !== undefined && unreadable.length > 0) notes.push(describeUnreadable(unreadable, settings));
         return {
           json: {
             cluster,
             backups: catalog.backups.map((backup) => ({
               ...backupJson(backup),
+              ...(unreadable.includes(backup) && { unreadable: true }),
               retention:
                 byId.get(backup.id)?.map((verdict) => ({
                   ...pick(verdict, 'store', 'action', 'reasons'),
