@@ -35,8 +35,9 @@ const ABOUT_ETCD = [
   'shared-device',
   'writes-left-behind',
   'generation-unaccepted',
-  // The election shows it.
+  // The election shows these.
   'backups-stopped',
+  'retention-differs',
 ];
 const HIDDEN_WITHOUT_QUORUM = except(ABOUT_ETCD, { 'the probe itself shows whether etcd can be queried': ['cluster-unreachable'] });
 
@@ -51,6 +52,7 @@ const HIDDEN_WITHOUT_VOTER = except(ABOUT_ETCD, {
     'writes-left-behind',
     'generation-unaccepted',
     'backups-stopped',
+    'retention-differs',
   ],
   'the member list shows it': ['member-unstarted', 'learner-left', 'even-voters'],
   'it is about an etcd outside this cluster, or the records of a recovery': [

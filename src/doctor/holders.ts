@@ -14,13 +14,15 @@ export interface WorkReport {
   readonly elected: Holder | undefined;
   /** The process that holds the lock, for example for a backup or a defragmentation. */
   readonly lock: Holder | undefined;
+  /** A standby whose retention rules differ from those of the active daemon. */
+  readonly standby?: Holder | undefined;
   /** When a daemon last stored a scheduled backup, in Unix milliseconds. */
   readonly lastServedMs?: number | undefined;
   /** The reason why the holders are unknown. */
   readonly error: string | undefined;
 }
 
-/** The timeout for reading three keys from one or two members. */
+/** The timeout for reading four keys from one or two members. */
 const READ_TIMEOUT_MS = 3_000;
 
 /** Rejects only if the signal aborts. */

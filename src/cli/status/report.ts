@@ -45,6 +45,7 @@ const DETAILED_CODES: ReadonlySet<Finding['code']> = new Set([
   'identity-mismatch',
   'verification-failed',
   'newest-suspect',
+  'retention-differs',
   'writes-left-behind',
 ]);
 

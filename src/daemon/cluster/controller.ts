@@ -39,6 +39,8 @@ import { VerificationSchedule } from './verification-schedule.ts';
 import { type Assess, SuccessionMonitor, type SuccessionStatus } from './succession-monitor.ts';
 import { recordAttempt } from '../../backup/failures.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
+import { policyOn } from '../../retention/apply.ts';
+import { describePolicy } from '../../retention/rules.ts';
 import { saveRunNote } from './run-notes.ts';
 
 export interface ControllerPorts extends Omit<ClusterContext, 'leadership' | 'stopping'> {
@@ -395,8 +397,11 @@ export class ClusterController {
   }
 
   get #settings(): DaemonSettings {
-    const { cron, timeZone } = this.#config.backup.schedule;
-    return { cron, timeZone, ...this.#loadedFile };
+    const { backup, retention } = this.#config;
+    const { cron, timeZone } = backup.schedule;
+    const rules = backup.stores.map((store) => [store, describePolicy(policyOn(retention, store))] as const);
+    const prunes = cron !== undefined && rules.length > 0;
+    return { cron, timeZone, ...this.#loadedFile, retention: prunes ? Object.fromEntries(rules) : undefined };
   }
 
   #setRole(state: ElectionState): void {
@@ -412,6 +417,8 @@ export class ClusterController {
     if (state.role === 'leader') logger.info({}, `elected: this daemon ${work}`);
     else if (state.role === 'standby') logger.info({ leader: state.leader }, `standby: another daemon ${work}`);
     else logger.warn({ reason: state.reason }, `no leader election: this daemon ${work} without coordination`);
+    if (state.role === 'standby' && state.otherRetention !== undefined)
+      logger.warn({ reason: state.otherRetention }, 'the active daemon has other retention rules');
     // NOSPACE prevents elections, and a newly active daemon must know the alarms.
     void this.observe();
     wake();

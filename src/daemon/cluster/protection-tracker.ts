@@ -108,7 +108,8 @@ export function backupFactsOf(status: BackupStatus): HostBackupFacts {
   const { leadership, recording } = status;
   const isKeptFromBackups = leadership?.role === 'standby' && leadership.stopsBackups === true;
   const idleDaemon = isKeptFromBackups ? { name: leadership.leader, hasStandby: true } : undefined;
-  return { ...status, takenBy: backupTakerOf(status), idleDaemon, changesKeepMs: recording?.keepMs };
+  const otherRetention = leadership?.role === 'standby' ? leadership.otherRetention : undefined;
+  return { ...status, takenBy: backupTakerOf(status), idleDaemon, otherRetention, changesKeepMs: recording?.keepMs };
 }
 
 function backupTakerOf({ cluster, leadership, isDiscovered, file }: BackupStatus): BackupTaker {

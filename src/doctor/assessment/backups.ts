@@ -28,6 +28,7 @@ export function assessBackups(facts: HostBackupFacts, nowMs: number): { readonly
   const findings = [...evaluateBackups(counted, nowMs), ...evaluateGaps(facts.inventory?.window, facts.changesKeepMs, nowMs)];
   const { takenBy, serviceFailures = [] } = facts;
   pushAll(findings, serviceFailures);
+  if (facts.otherRetention !== undefined) findings.push({ code: 'retention-differs', measured: facts.otherRetention });
   unshiftAll(findings, evaluateIdleDaemon(facts, findings));
   if (takenBy.kind === 'watched')
     return { counted, findings: findings.map((each) => forWatchedCluster(each, takenBy.cluster, takenBy.file)) };

@@ -25,6 +25,8 @@ export interface HostBackupFacts extends BackupFacts {
   readonly takenBy: BackupTaker;
   /** The active daemon, if it has no backup schedule although this process has. Only a standby knows that there is one. */
   readonly idleDaemon?: { readonly name: string; readonly hasStandby: boolean } | undefined;
+  /** How the retention rules of the active daemon differ from those of a running standby. */
+  readonly otherRetention?: string | undefined;
   /** What a command finds out about the scheduled backups of this host. A daemon counts its own failures. */
   readonly serviceFailures?: readonly Finding[];
   /** `changes.keep`. Undefined without a change log. */

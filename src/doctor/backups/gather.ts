@@ -11,6 +11,7 @@ import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { describeHolder, type Holder, isOnHost, wouldStopBackups } from '../../etcd/coordination/leased-key.ts';
+import { describeRetentionDispute } from '../../etcd/coordination/retention-dispute.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -55,6 +56,7 @@ export async function gatherBackupFacts(sources: BackupSources, context: JobCont
     cluster: isOnlyCluster ? undefined : catalog.cluster,
     takenBy: backupTakerOf(work?.elected),
     idleDaemon: file === undefined ? undefined : idleDaemonOf(work?.elected, cluster),
+    otherRetention: work && otherRetentionOf(work),
     disagreement: unrepaired(inventory.proof.disagreement, view),
     foreign: observed && foreignHistoryReason(catalog, observed, probedAtMs),
     changesKeepMs: cluster.changes.keepMs,
@@ -67,6 +69,11 @@ export async function gatherBackupFacts(sources: BackupSources, context: JobCont
 function idleDaemonOf(elected: Holder | undefined, { backup }: ClusterConfig): HostBackupFacts['idleDaemon'] {
   if (elected === undefined || !wouldStopBackups(elected.settings, backup.schedule)) return undefined;
   return { name: describeHolder(elected), hasStandby: false };
+}
+
+function otherRetentionOf({ elected, standby }: WorkReport): string | undefined {
+  if (elected === undefined || standby === undefined) return undefined;
+  return describeRetentionDispute(elected, `the standby ${describeHolder({ ...standby, purpose: '', since: '' })}`, standby.settings);
 }
 
 function backupTakerOf(elected: Holder | undefined): BackupTaker {

@@ -2,6 +2,7 @@
  * Daemons with the same configuration coordinate through a few small keys in etcd:
  * - `<prefix>/lock`: the cluster lock, see cluster-lock.ts
  * - `<prefix>/leader/<name>`: the active daemon, which runs the schedule of the cluster configured as <name>
+ * - `<prefix>/standby/<name>`: a standby whose retention rules differ, see retention-dispute.ts
  * - `<prefix>/slots/<name>`: the last served slot of that schedule, with the daemon and the backup
  * - `<prefix>/identity`: a random value, written once, that distinguishes etcd clusters with the same IDs
  * Maintenance also writes its record to `<prefix>/maintenance/<name>`, and tests writes with a put to `<prefix>/probe`.
@@ -19,6 +20,7 @@ import { readKey, swapKey } from '../kv/single-key.ts';
 import type { ClusterAccess } from '../types.ts';
 import { type BeforeTakeover, type Campaign, runCampaign } from './leader-election.ts';
 import { describeHolder, type Holder, isStuck, LeasedKey, MAX_TTL_SECONDS } from './leased-key.ts';
+import { RetentionDispute } from './retention-dispute.ts';
 
 export type LockResult =
   | { readonly outcome: 'held'; readonly lock: Lock }
@@ -48,6 +50,8 @@ export interface LockOptions {
 export interface Holders {
   readonly elected: Holder | undefined;
   readonly lock: Holder | undefined;
+  /** A standby whose retention rules differ from those of the active daemon. */
+  readonly standby?: Holder | undefined;
 }
 
 export interface Coordination {
@@ -85,6 +89,8 @@ export interface CoordinationOptions {
   readonly logger?: Logger | undefined;
   readonly lockTtlSeconds?: number | undefined;
   readonly leaderTtlSeconds?: number | undefined;
+  /** How long the retention rules of two daemons may differ. */
+  readonly rolloutMs?: number | undefined;
 }
 
 /** Sends no request yet. @throws WardenError `config-invalid` if an endpoint cannot be used */
@@ -153,20 +159,26 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
     return found && describeHolder(found);
   }
 
+  function standbyKey(purpose = ''): LeasedKey {
+    const key = ownKeyIn(prefix, 'standby', access.name);
+    return new LeasedKey(client, key, value(purpose), { ttlSeconds: leaderTtlSeconds, replacesStuck: true });
+  }
+
   return {
     lock,
     readActiveDaemon,
     readHolders: async (signal) => {
       const key = new LeasedKey(client, ownKey(prefix, 'lock'), value(''), { ttlSeconds: lockTtlSeconds });
-      const [leader, lockHolder] = await Promise.all([electionKey().read(signal), key.read(signal)]);
-      return { elected: leader, lock: lockHolder };
+      const [leader, lockHolder, standby] = await Promise.all([electionKey().read(signal), key.read(signal), standbyKey().read(signal)]);
+      return { elected: leader, lock: lockHolder, standby };
     },
     isSlotServed: async (slot, signal) => isSlotServed(await readSlot(client, slotKey, signal), slot, Date.now()),
     readLastServedMs: async (signal) => servedMsOf(await readSlot(client, slotKey, signal), Date.now()),
     recordSlot: (slot, id, signal) => recordSlot(client, slotKey, { slot, id, by: holder, at: new Date().toISOString() }, signal),
     ensureIdentityRevision: (signal) => ensureIdentityRevision(client, ownKey(prefix, 'identity'), signal),
     campaign: (purpose, beforeTakeover) => {
-      const campaign = runCampaign(electionKey(purpose), leaderTtlSeconds, logger, beforeTakeover);
+      const dispute = new RetentionDispute(standbyKey(purpose), options.rolloutMs);
+      const campaign = runCampaign(electionKey(purpose), leaderTtlSeconds, logger, beforeTakeover, dispute);
       campaigns.add(campaign);
       return campaign;
     },

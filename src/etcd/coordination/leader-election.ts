@@ -7,16 +7,18 @@ import { asError } from '../../errors.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { type DaemonSettings, describeHolder, type Holder, isClusterMismatch, type LeasedKey, wouldStopBackups } from './leased-key.ts';
+import type { RetentionDispute } from './retention-dispute.ts';
 
 /**
  * - `leader`: this daemon is active, and its lease is valid.
  * - `standby`: another daemon was active at the last poll. `stopsBackups`: only this one has a backup schedule.
+ *   `otherRetention`: how their retention rules differ, once that has outlasted a rollout.
  * - `unknown`: etcd is unavailable or grants no lease, or this daemon has just yielded. Backups continue, because
  *   duplicates are better than none.
  */
 export type Leadership =
   | { readonly role: 'leader' }
-  | { readonly role: 'standby'; readonly leader: string; readonly stopsBackups?: true }
+  | { readonly role: 'standby'; readonly leader: string; readonly stopsBackups?: true; readonly otherRetention?: string }
   | { readonly role: 'unknown'; readonly reason: string };
 
 export interface Campaign {
@@ -47,7 +49,13 @@ function identityOf(leadership: Leadership): string {
   return leadership.role === 'standby' ? JSON.stringify(leadership) : leadership.role;
 }
 
-export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, beforeTakeover?: BeforeTakeover): Campaign {
+export function runCampaign(
+  key: LeasedKey,
+  ttlSeconds: number,
+  logger: Logger,
+  beforeTakeover?: BeforeTakeover,
+  dispute?: RetentionDispute,
+): Campaign {
   const periodMs = (ttlSeconds * 1000) / 3;
   const vacancyMs = ttlSeconds * 1000 * VACANCY_TTLS;
   const stop = new AbortController();
@@ -65,6 +73,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
   function transitionTo(next: Leadership): void {
     const changed = !announced || identityOf(next) !== identityOf(leadership);
     leadership = next;
+    if (next.role === 'leader') dispute?.end();
     announced = true;
     settled.resolve();
     if (!changed) return;
@@ -96,7 +105,13 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
     if (stopsBackups && !isKnown)
       logger.warn({ leader }, 'the active daemon takes no scheduled backups; stop that daemon until this one has taken over');
     lastLeader = holder;
-    transitionTo({ role: 'standby', leader, ...(stopsBackups && { stopsBackups }) });
+    const otherRetention = dispute?.observe(holder, ownSettings, performance.now());
+    transitionTo({
+      role: 'standby',
+      leader,
+      ...(stopsBackups && { stopsBackups }),
+      ...(otherRetention !== undefined && { otherRetention }),
+    });
   }
 
   async function delayStandby(): Promise<void> {
@@ -138,6 +153,14 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
     }
   }
 
+  async function publishDispute(signal: AbortSignal | undefined): Promise<void> {
+    try {
+      await dispute?.publish(ownSettings, abortAfter(PUBLISH_TIMEOUT_MS, signal));
+    } catch (error) {
+      logger.debug({ error: asError(error) }, 'cannot publish the retention rules of this standby');
+    }
+  }
+
   async function run(): Promise<void> {
     for (;;) {
       if (shouldYield) await vacate();
@@ -145,6 +168,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
       wake = new AbortController();
       await poll();
       if (hasNewSettings && leadership.role === 'leader') await storeSettings();
+      await publishDispute(stop.signal);
       // Subtract the time spent. Otherwise, after a renewal that timed out, the lease would expire before the next one.
       const spentMs = leadership.role === 'leader' ? performance.now() - startedMs : 0;
       const signal = AbortSignal.any([stop.signal, wake.signal]);
@@ -180,7 +204,8 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
       stop.abort();
       await running;
       transitionTo({ role: 'unknown', reason: 'this daemon has resigned' });
-      await key.release();
+      dispute?.end();
+      await Promise.all([key.release(), publishDispute(undefined)]);
     },
   };
 }

@@ -22,7 +22,7 @@ export interface Holder {
   readonly purpose: string;
   /** An RFC 3339 timestamp. */
   readonly since: string;
-  /** Only in the leader key. */
+  /** Only in the keys of a daemon. */
   readonly settings?: DaemonSettings | undefined;
   /** Set if the key cannot be that of a running etcd-warden process. Completes the sentence "the key has …". */
   readonly stuckWith?: string | undefined;
@@ -371,13 +371,20 @@ export interface DaemonSettings {
   /** The configuration file and its digest; undefined without a file. */
   readonly file: string | undefined;
   readonly digest: string | undefined;
+  /** By store: its retention rules in words. Undefined if the daemon takes no scheduled backups, or is of release 3. */
+  readonly retention?: Readonly<Record<string, string>> | undefined;
 }
 
 /** Returns undefined for a key without settings, such as one that was written manually. */
 function parseDaemonSettings(value: unknown): DaemonSettings | undefined {
-  const { cron, timeZone, file, digest } = isRecord(value) ? value : {};
+  const { cron, timeZone, file, digest, retention } = isRecord(value) ? value : {};
   if (typeof timeZone !== 'string') return undefined;
-  return { cron: textOf(cron), timeZone, file: textOf(file), digest: textOf(digest) };
+  return { cron: textOf(cron), timeZone, file: textOf(file), digest: textOf(digest), retention: parseRetention(retention) };
+}
+
+function parseRetention(value: unknown): DaemonSettings['retention'] {
+  if (!isRecord(value)) return undefined;
+  return Object.fromEntries(Object.entries(value).map(([store, rules]) => [store, textOf(rules) ?? '']));
 }
 
 type Scheduled = Pick<DaemonSettings, 'cron'>;

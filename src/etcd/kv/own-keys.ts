@@ -14,7 +14,7 @@ const SINGLE_KEYS = [
 ] as const;
 
 /** These have a key for each configured cluster name. `notified` has one for each sender below that. */
-const KEY_GROUPS = ['leader', 'slots', 'maintenance', 'replace', 'notified'] as const;
+const KEY_GROUPS = ['leader', 'standby', 'slots', 'maintenance', 'replace', 'notified'] as const;
 
 export function ownKey(keyPrefix: string, name: (typeof SINGLE_KEYS)[number]): string {
   return `${rootOf(keyPrefix)}/${name}`;

@@ -21,6 +21,14 @@ export const DAEMON_FINDINGS = {
     // The standby stays ready, or a rollout that turns backups on would never replace the active daemon.
     behavior: { scope: 'host', foundBy: 'standby', needs: ['quorum'], standby: true, notify: 'soon', alert: 'any-daemon' },
   },
+  'retention-differs': {
+    verdict: 'warn',
+    endangersRestore: 'no',
+    title: 'the daemons have different retention rules',
+    why: 'Only the active daemon prunes, so it may remove backups that a standby would keep, and a takeover changes what is kept. A difference of less than 15 minutes counts as a rollout.',
+    act: 'Give all daemons the same `retention`, and reload them.',
+    behavior: { scope: 'host', foundBy: 'standby', needs: ['quorum'], standby: true, notify: 'soon', alert: 'any-daemon' },
+  },
   'watch-incomplete': {
     verdict: 'warn',
     unready: true,

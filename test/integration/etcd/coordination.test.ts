@@ -16,7 +16,7 @@ const PREFIX = '/etcd-warden';
 const TTL = 6;
 
 function open(access: ClusterAccess, keyPrefix = PREFIX, seconds = TTL): Coordination {
-  return openCoordination(access, { keyPrefix, lockTtlSeconds: seconds, leaderTtlSeconds: seconds });
+  return openCoordination(access, { keyPrefix, lockTtlSeconds: seconds, leaderTtlSeconds: seconds, rolloutMs: 0 });
 }
 
 describe('two daemons on one cluster', () => {
@@ -236,6 +236,24 @@ describe.concurrent('across lease renewals', () => {
     first.publish({ ...settings, cron: '0 2 * * *' });
     await until(() => changes.at(-1) === false, 'the standby did not see the new schedule');
     expect([first.leadership.role, second.leadership.role]).toEqual(['leader', 'standby']);
+  });
+
+  test('a standby with other retention rules reports them, and shows them to every host until they agree', async (context) => {
+    const [a, b] = pair(context, '/retention');
+    const settings = { cron: '0 * * * *', timeZone: 'UTC', file: undefined, digest: undefined };
+    const first = a.campaign('daemon');
+    first.publish({ ...settings, retention: { s3: 'keepDaily 2' } });
+    await first.settled;
+    const second = b.campaign('daemon');
+    second.publish({ ...settings, retention: { s3: 'keepDaily 30' } });
+    const readRules = async (): Promise<string | undefined> => (await a.readHolders()).standby?.settings?.retention?.['s3'];
+    await until(async () => (await readRules()) === 'keepDaily 30', 'the standby did not publish its rules');
+    expect(second.leadership).toMatchObject({
+      otherRetention: expect.stringContaining('by "keepDaily 2", not by "keepDaily 30"') as string,
+    });
+    first.publish({ ...settings, retention: { s3: 'keepDaily 30' } });
+    await until(async () => (await readRules()) === undefined, 'the standby did not remove its key');
+    expect(second.leadership).not.toHaveProperty('otherRetention');
   });
 
   test('a standby without a backup schedule waits anew if a restarted daemon yields', async (context) => {
