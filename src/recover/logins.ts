@@ -1,6 +1,6 @@
 /** Finds what a rebuild does to logins, before its first run and before a resume. Changes nothing. */
 import type { DataPaths } from '../data-dir/data-dir.ts';
-import type { DiskLogins } from '../mvcc/logins.ts';
+import type { DiskLogins } from '../mvcc/login-types.ts';
 import { readAttempts } from '../platform/attempts/read.ts';
 import { openFileSource } from '../restore/build/snapshot-source.ts';
 import { readDiskLogins } from '../restore/from-member/logins.ts';

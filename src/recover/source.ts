@@ -5,7 +5,7 @@ import { requireSignedMarks } from '../catalog/latest-checks.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
-import type { DiskLogins } from '../mvcc/logins.ts';
+import type { DiskLogins } from '../mvcc/login-types.ts';
 import { startsAboveOldLogs } from '../mvcc/raft-index.ts';
 import { hasPrefixes } from '../restore/build/database/records.ts';
 import { bumpAbove, refuseEndOfHistory } from '../restore/prepare/bump.ts';

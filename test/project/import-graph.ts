@@ -46,6 +46,7 @@ const HARMLESS = new Set(['node:buffer', 'node:crypto', 'node:zlib', 'node:util'
 const PLAIN_FILES = new Set([
   'errors.ts',
   'etcd/known-bugs.ts',
+  'mvcc/login-types.ts',
   'util/ssh-fields.ts',
   'config/types.ts',
   'util/names.ts',

@@ -1,6 +1,6 @@
 /** Reads the users and roles of a running member. etcd shows no password hash. */
 import { WardenError } from '../../errors.ts';
-import type { Logins, Role, User } from '../../mvcc/logins.ts';
+import type { Logins, Role, User } from '../../mvcc/login-types.ts';
 import type { MemberClient } from './member-client.ts';
 
 /** Each user and each role costs a raft entry. */

@@ -3,7 +3,7 @@
  * rejected token is replaced once, and reads are retried during a raft election.
  */
 import { WardenError } from '../../errors.ts';
-import type { Permission } from '../../mvcc/logins.ts';
+import type { Permission } from '../../mvcc/login-types.ts';
 import { bugAffecting } from '../known-bugs.ts';
 import * as calls from '../transport/codecs.ts';
 import {

@@ -1,6 +1,7 @@
 /** Codecs for the etcd RPCs. See snapshot-call.ts for Snapshot, and watch-parser.ts for Watch. */
 import { create, type DescMessage, fromBinary, type MessageInitShape, type MessageShape, toBinary } from '@bufbuild/protobuf';
-import { type Permission, permissionOf } from '../../mvcc/logins.ts';
+import type { Permission } from '../../mvcc/login-types.ts';
+import { permissionOf } from '../../mvcc/logins.ts';
 import { BYTES, Message, readBytes, readFields, readInt64, readUint64, skipValue, VARINT, varintBytes } from '../../mvcc/protobuf.ts';
 import * as rpc from '../proto/rpc_pb.ts';
 import type { Codec } from './channel.ts';

@@ -1,7 +1,7 @@
 /** Gathers the facts that the decision requests about a StatefulSet, until it has a plan. Changes nothing but helper pods. */
 import { refused, WardenError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
-import type { DiskLogins } from '../../mvcc/logins.ts';
+import type { DiskLogins } from '../../mvcc/login-types.ts';
 import { decide } from '../decide/decide.ts';
 import { isDeclared } from '../decide/lost-flag.ts';
 import { asOldMember } from '../decide/pods/declarations.ts';

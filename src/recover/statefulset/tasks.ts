@@ -19,7 +19,7 @@ import type { RestoreRecord } from '../../format/types.ts';
 import type { ProcedureOutcome, StepNote } from '../../member/procedure.ts';
 import { openReplace } from '../../member/replace/replace.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
-import type { DiskLogins } from '../../mvcc/logins.ts';
+import type { DiskLogins } from '../../mvcc/login-types.ts';
 import { readIdentity } from '../../platform/instances/list.ts';
 import { checkDisk, isUnreadable } from '../../restore/candidates/choose.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';

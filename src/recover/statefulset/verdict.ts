@@ -9,7 +9,7 @@ import type { Evidence, LossAccount, OtherHistory } from '../../restore/loss/acc
 import type { ProcedureOutcome, StepDone } from '../../member/procedure.ts';
 import type { ReplaceTask } from '../../member/replace/replace.ts';
 import { stopIfRefused } from '../../member/rules.ts';
-import type { DiskLogins } from '../../mvcc/logins.ts';
+import type { DiskLogins } from '../../mvcc/login-types.ts';
 import { compareCopies, type DataCopy } from '../../restore/loss/compare.ts';
 import { readDiskCopy } from '../../restore/loss/copies.ts';
 import type { Proposal } from '../assess.ts';

@@ -16,7 +16,8 @@ import { isAuthEnabled, readRootUsers, type RootUser } from '../../mvcc/auth.ts'
 import { type Head, readHead } from '../../mvcc/head.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
 import { isKubernetesKey } from '../../mvcc/kubernetes.ts';
-import { type Logins, readLogins } from '../../mvcc/logins.ts';
+import type { Logins } from '../../mvcc/login-types.ts';
+import { readLogins } from '../../mvcc/logins.ts';
 import { readStoredMembers, type StoredMember } from '../../mvcc/members.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import { mainOf } from '../../mvcc/revision.ts';

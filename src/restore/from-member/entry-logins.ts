@@ -3,7 +3,8 @@
  *
  * Sources: api/etcdserverpb/raft_internal.proto and rpc.proto, server/auth/store.go, 3.4 to 3.7.
  */
-import { type Logins, passwordDigestOf, permissionOf, rangeOf, type Role, ROOT, type User } from '../../mvcc/logins.ts';
+import type { Logins, Role, User } from '../../mvcc/login-types.ts';
+import { passwordDigestOf, permissionOf, rangeOf, ROOT } from '../../mvcc/logins.ts';
 import type { Message } from '../../mvcc/protobuf.ts';
 import { requestOf } from './entry-writes.ts';
 

@@ -2,7 +2,7 @@
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { asDataDir } from '../../data-dir/moved-away.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { DiskLogins, Logins } from '../../mvcc/logins.ts';
+import type { DiskLogins, Logins } from '../../mvcc/login-types.ts';
 import { Message } from '../../mvcc/protobuf.ts';
 import { applyEntry } from './entry-logins.ts';
 import { type DataDirectory, inspectMemberData, lastPoint } from './inspect.ts';

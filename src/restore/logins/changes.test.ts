@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Logins, User } from '../../mvcc/logins.ts';
+import type { Logins, User } from '../../mvcc/login-types.ts';
 import { type LoginCopy, loginChangesOf, loginLines } from './changes.ts';
 
 const user = (name: string, password: string | undefined, ...roles: string[]): User => ({ name, password, roles });

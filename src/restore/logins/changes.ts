@@ -1,5 +1,6 @@
 /** Compares the users and roles of a source with those that it replaces, and describes the difference. Pure. */
-import { type Logins, type Role, ROOT, type User } from '../../mvcc/logins.ts';
+import type { Logins, Role, User } from '../../mvcc/login-types.ts';
+import { ROOT } from '../../mvcc/logins.ts';
 import { nameText } from '../../util/names.ts';
 import { compareNames } from '../../util/values.ts';
 import { plural, shortList } from '../../util/words.ts';

@@ -5,7 +5,7 @@ import type { JobContext } from '../../context.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { refused, type WardenError } from '../../errors.ts';
 import { releaseOf } from '../../mvcc/head.ts';
-import type { DiskLogins, Logins } from '../../mvcc/logins.ts';
+import type { DiskLogins, Logins } from '../../mvcc/login-types.ts';
 import { readDiskLogins } from '../from-member/logins.ts';
 import type { PreparedRestore, RestoreInputs } from '../prepare/types.ts';
 import { type LoginChanges, loginChangesOf, type LoginCopy } from './changes.ts';

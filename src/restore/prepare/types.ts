@@ -3,7 +3,7 @@ import type { LatestGuard } from '../../backup/series/latest.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { WardenError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import type { Logins } from '../../mvcc/logins.ts';
+import type { Logins } from '../../mvcc/login-types.ts';
 import type { ValueCheckOptions } from '../from-member/reconstruction.ts';
 import type { DataDirOptions } from '../from-member/data-dir-source.ts';
 import type { Survivor } from '../from-member/survivor.ts';

@@ -1,5 +1,5 @@
 /** The facts from which `recover --statefulset` decides, and its decisions. They are plain data, and IDs are in hex. */
-import type { DiskLogins } from '../../../mvcc/logins.ts';
+import type { DiskLogins } from '../../../mvcc/login-types.ts';
 import type { Evidence, History, LossAccount, Omission, OtherHistory } from '../../../restore/loss/account/types.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
 import type { BumpReversal, Command, ConfirmedRebuild, Observation, OldCluster, PastRebuild, RecoveryStepName } from '../types.ts';
