@@ -47,6 +47,7 @@ const PLAIN_FILES = new Set([
   'errors.ts',
   'etcd/known-bugs.ts',
   'mvcc/login-types.ts',
+  'mvcc/raft-index.ts',
   'util/ssh-fields.ts',
   'config/types.ts',
   'util/names.ts',
