@@ -11,6 +11,8 @@ const BATCH_BYTES = 8 * 2 ** 20;
  * young-generation collections.
  */
 const READS_PER_GC = 2000;
+/** A collection takes time in proportion to the heap, which grows with the keys of an `undelete`. This keeps the total linear. */
+const WORK_PER_GC_TIME = 10;
 /** A frame is in memory twice, as stored and as plain bytes. */
 const FRAME_READ_BYTES = 2 * FRAME_LENGTH;
 
@@ -65,9 +67,14 @@ export async function* readValues<Item extends UnreadValue>(
   signal: AbortSignal,
 ): AsyncGenerator<readonly [Item, Buffer], void> {
   let reads = 0;
+  let nextGcMs = 0;
   function copy(value: Buffer): Buffer {
     reads += 1;
-    if (reads % READS_PER_GC === 0) collectGarbage();
+    if (reads % READS_PER_GC === 0 && performance.now() >= nextGcMs) {
+      const startMs = performance.now();
+      collectGarbage();
+      nextGcMs = performance.now() + WORK_PER_GC_TIME * (performance.now() - startMs);
+    }
     return Buffer.from(value);
   }
   for await (const batch of inBatches(items)) {

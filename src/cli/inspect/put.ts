@@ -120,7 +120,7 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
       ],
     };
     const { changes } = plan;
-    const jsonOf = (...args: Parameters<typeof resultJson>): unknown => ({ ...resultJson(...args), ...screen.json });
+    const jsonOf = (...args: Parameters<typeof resultJson>): unknown => (json ? { ...resultJson(...args), ...screen.json } : undefined);
     const lacksLeasedKeys = leaseAdvice !== undefined && !dryRun;
     if (changes.length === 0) {
       const outcome = lacksLeasedKeys ? 'partial' : 'nothing-to-do';

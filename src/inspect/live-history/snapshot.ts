@@ -12,6 +12,8 @@ import type { LiveHistory, LiveHistoryRequest } from './types.ts';
 
 const NAME = 'the history of etcd';
 const BLOCK_BYTES = 2 ** 20;
+/** Values are read in file order, so one read of this size serves many small ones. */
+const WINDOW_BYTES = 32 * 1024;
 
 /** @throws WardenError the error of the last member, if none sends a snapshot that has this revision */
 export async function streamHistory(revision: bigint, request: LiveHistoryRequest): Promise<LiveHistory> {
@@ -94,7 +96,13 @@ class BlockWriter {
 
 function snapshotOf(file: ScratchFile): OpenedSnapshot {
   const close = (): Promise<void> => Promise.resolve();
-  const read = (offset: number, length: number): Promise<Buffer> => file.read(offset, length);
+  let window: { readonly offset: number; readonly bytes: Buffer } = { offset: 0, bytes: Buffer.alloc(0) };
+  async function read(offset: number, length: number): Promise<Buffer> {
+    if (length >= WINDOW_BYTES || offset + WINDOW_BYTES > file.size) return file.read(offset, length);
+    const isInWindow = window.offset <= offset && offset + length <= window.offset + window.bytes.length;
+    if (!isInWindow) window = { offset, bytes: await file.read(offset, WINDOW_BYTES) };
+    return window.bytes.subarray(offset - window.offset, offset - window.offset + length);
+  }
   return {
     name: NAME,
     backup: undefined,

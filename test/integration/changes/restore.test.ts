@@ -177,7 +177,9 @@ test('a deleted prefix can be restored with its last values, before and after th
 
   const wanted = recorded.last - 2n;
   const restore = async (...args: string[]) => warden('get', ...args, '--put-prefix', '--dry-run', ...from);
-  expect((await restore('latest', 'orders/')).stdout).toMatch(/would currently be refused: orders\/2[^]*etcd-warden undelete orders\//);
+  expect((await restore('latest', 'orders/')).stdout).toMatch(
+    /would currently be refused: backup \S+ lacks the last value of orders\/2[^]*etcd-warden undelete orders\//,
+  );
   expect((await restore(before, 'orders/')).stderr).toContain(
     `newer values are in the change log: \`etcd-warden get latest orders/ --at ${before} --put-prefix`,
   );

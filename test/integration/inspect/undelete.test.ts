@@ -148,6 +148,7 @@ describe('undelete', () => {
     await remove('/app/a');
     const unknown = await withoutStore('undelete /app/ --prefix --since 1h --yes');
     expect(unknown).toMatchObject({ code: 14, stderr: expect.stringContaining(`--revision ${await revision()}`) });
+    await warden.backup();
     const since = new Date().toISOString();
     await warden.backup();
     await remove('/app/b', '/app/c');
@@ -253,6 +254,14 @@ describe('undelete', () => {
       await put('/tick', '');
       await compact();
       expect(await withStore('undelete /app/ --prefix --yes')).toMatchObject({ code: 0 });
+      expect(await state()).toBe('a=old b=new c=new');
+    });
+
+    test('prints the command that finds them in a newer backup under another name', async () => {
+      await loseKeys();
+      await withoutStore(`backup --to ${warden.disk}`);
+      await compact();
+      await follow(await withStore('undelete /app/ --prefix --yes'), 'undelete');
       expect(await state()).toBe('a=old b=new c=new');
     });
 

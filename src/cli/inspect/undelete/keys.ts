@@ -45,7 +45,7 @@ export async function undeleteKeysIn(
   const search = await KeySearch.start(history, { ranges: [range], own: ownKeys(config.keyPrefix), last: request.last }, signal);
   const filter = { from: request.from, includesLeased: countsLeased(invocation, isSingleKey) };
   const isAdvisory = request.sinceMs === undefined && search.deleted.isSettled(filter);
-  return withStored(asPut(invocation, keys, 'latest'), { running, range, isAdvisory }, async (stored) => {
+  return withStored(asPut(invocation, keys, 'latest'), { typed: invocation, running, range, isAdvisory }, async (stored) => {
     const found = await findDeletions(invocation, { request, running, stored, search, isSingleKey });
     if (found.deletion === undefined) throw noKeysError(invocation, keys, found);
     return write(invocation, { request, keys, running, stored, found, deletion: found.deletion });

@@ -57,7 +57,7 @@ export async function undeleteObjects(invocation: UndeleteInvocation, request: U
     const misplaced = located.key === undefined ? undefined : firstGiven(options, ['revision', 'since']);
     if (misplaced !== undefined) throw usageError(`${misplaced} does not work with one object`, 'omit it: the last deletion is undone');
     const isAdvisory = located.key !== undefined && (await isSettledInEtcd(located, running, await loadKeyring(get), context.signal));
-    return withStored(get, { running, range, isAdvisory }, async (stored) => {
+    return withStored(get, { typed: invocation, running, range, isAdvisory }, async (stored) => {
       const own = stored.kind === 'own' ? stored.sources : undefined;
       const search = { invocation, request, running, stored, past: new Past(running.history, own), keyring: await loadKeyring(get, own) };
       context.progress({ step: 'find', message: 'searching for the deletion' });

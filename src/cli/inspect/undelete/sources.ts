@@ -1,4 +1,5 @@
 /** Opens what a search for deletions reads: the history of the running cluster, and its stores as far as they respond. */
+import { findNewerBackups } from '../../../backup/series/search.ts';
 import { backupsFor, newestFor } from '../../../catalog/choice.ts';
 import { scratchDirectory } from '../../../config/scratch-directory.ts';
 import type { ClusterConfig } from '../../../config/types.ts';
@@ -16,11 +17,13 @@ import { inspectScratch } from '../../../inspect/scratch.ts';
 import type { KeyRange } from '../../../inspect/types.ts';
 import type { Scratch } from '../../../mvcc/scratch.ts';
 import { clusterOf } from '../../../store/stores.ts';
+import { seriesFlags } from '../../../suggest/store-flags.ts';
 import { formatDurationShort } from '../../../util/units.ts';
 import type { CommandResult, Invocation } from '../../command.ts';
 import { printNote } from '../../output/terminal.ts';
+import { repeatCommand } from '../../rerun.ts';
 import { chosenCluster, hasStores } from '../../selection.ts';
-import type { GetInvocation } from '../flags.ts';
+import type { GetInvocation, UndeleteInvocation } from '../flags.ts';
 import { checkSameHistory } from '../put.ts';
 import { type Sources, withSources } from '../shared.ts';
 
@@ -52,13 +55,25 @@ export async function withRunningCluster<Result>(
 }
 
 export type Stored =
-  /** `own`: the backups and the change log continue in the history of the running cluster. */
-  | { readonly kind: 'own' | 'unrelated'; readonly sources: Sources & StoredPast; readonly same: SameEtcd }
+  /** `own`: the backups and the change log continue in the history of the running cluster. `elsewhere` names a newer backup. */
+  | {
+      readonly kind: 'own' | 'unrelated';
+      readonly sources: Sources & StoredPast;
+      readonly same: SameEtcd;
+      readonly elsewhere?: string | undefined;
+    }
   /** `reason` completes "no backup was searched: ". */
   | { readonly kind: 'none'; readonly reason: string };
 
 /** If etcd has all values, the stores only add times and earlier deletions. */
 export const ADVISORY_TIMEOUT_MS = 5000;
+
+interface StoredQuery {
+  readonly typed: UndeleteInvocation;
+  readonly running: RunningCluster;
+  readonly range: KeyRange;
+  readonly isAdvisory: boolean;
+}
 
 /**
  * A store that fails is no error, because the history of etcd may be enough.
@@ -66,7 +81,7 @@ export const ADVISORY_TIMEOUT_MS = 5000;
  */
 export async function withStored(
   invocation: GetInvocation,
-  { running, range, isAdvisory }: { readonly running: RunningCluster; readonly range: KeyRange; readonly isAdvisory: boolean },
+  { running, range, isAdvisory, typed }: StoredQuery,
   work: (stored: Stored) => Promise<CommandResult>,
 ): Promise<CommandResult> {
   const { context, loaded } = invocation;
@@ -78,7 +93,9 @@ export async function withStored(
   let hasStarted = false;
   try {
     return await withSources(limited, ['latest'], async (sources) => {
-      const stored = await relate(limited, running, sources, range);
+      const related = await relate(limited, running, sources, range);
+      const stored =
+        related.kind === 'none' || isAdvisory ? related : { ...related, elsewhere: await findOtherName(typed, related.sources) };
       clearTimeout(timer);
       hasStarted = true;
       return work(stored);
@@ -110,11 +127,23 @@ async function relate({ context }: Invocation, { config, view }: RunningCluster,
   return { kind: own === undefined || same.kind === 'other' ? 'unrelated' : 'own', sources: stored, same };
 }
 
+/** `backup --to` without a configuration stores the same etcd under another name, which has its own catalog. */
+async function findOtherName(typed: UndeleteInvocation, { stores, catalog, backup }: StoredPast): Promise<string | undefined> {
+  const { context } = typed;
+  const { found } = await findNewerBackups(stores, catalog!, backup, context);
+  const newer = found.find(({ kinship }) => kinship === 'same');
+  if (newer === undefined) return undefined;
+  const { cluster } = newer.series;
+  const line = repeatCommand(typed, seriesFlags(cluster, context.config.stores[newer.store.name]), ['--yes']);
+  return `the same etcd has a newer backup under the cluster name ${cluster}, which this command searches: \`${line}\``;
+}
+
 /** Says what a search that found nothing, or only old data, could not read. */
 export function unreadParts({ history }: RunningCluster, stored: Stored, failure: string | undefined): string[] {
   return [
     history.obstacle !== undefined && `etcd's history cannot be read: ${history.obstacle}`,
     stored.kind === 'none' && `no backup was searched: ${stored.reason}`,
+    stored.kind !== 'none' && (stored.elsewhere ?? false),
     failure !== undefined && `a part of the stored data was skipped: ${failure}`,
   ].filter((part) => part !== false);
 }
