@@ -12,6 +12,7 @@ import { configurationText, testKey } from '../../support/kubernetes/encrypted-v
 import { type Apiserver, startApiserver } from '../../support/kubernetes/kube-apiserver.ts';
 import { run, until } from '../../support/processes.ts';
 import { type Product, product } from '../../support/product.ts';
+import { withOwnState } from '../../support/run-in-process.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
 
@@ -49,7 +50,7 @@ function type(line: string): Promise<string> {
   const tools = Object.entries(commands)
     .map(([name, args]) => `${name}() { ${command(...args)} "$@"; }`)
     .join('; ');
-  const env = { ...server.env, ETCD_WARDEN_CONFIG: warden.configPath };
+  const env = { ...server.env, ...withOwnState(), ETCD_WARDEN_CONFIG: warden.configPath };
   return run('bash', ['-o', 'pipefail', '-c', `${tools}; { ${line}; } 2>&1; echo "exit code $?"`], { env, cwd: directory });
 }
 
