@@ -35,9 +35,9 @@ export async function readInstalledUnits(file: string): Promise<InstalledUnit[]>
 }
 
 /** Returns the files from which the next start of the daemon takes its credentials, by name. */
-export async function readCredentialSources(): Promise<ReadonlyMap<string, string> | undefined> {
+export async function readCredentialSources(): Promise<ReadonlyMap<string, string>> {
   const unit = isRootCommand() ? await readUnitFiles(DAEMON_UNIT, '/') : undefined;
-  if (unit === undefined) return undefined;
+  if (unit === undefined) return new Map();
   const texts = unit.files.map(({ text }) => text);
   return (await readUnitEnvironment(DAEMON_UNIT, texts)).credentials;
 }

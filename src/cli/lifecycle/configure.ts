@@ -57,7 +57,7 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
   };
 }
 
-/** `config` is run before a restart, so it also follows drop-ins that take a credential from another file. */
+/** `config` is run before a restart, so it takes each credential from the file that the next start will read. */
 async function findCredentialSources({ definition }: CommandRequest): Promise<LoadInput['credentialSources']> {
   if (definition.name !== 'config') return undefined;
   return (await import('../../installed/units.ts')).readCredentialSources();

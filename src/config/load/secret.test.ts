@@ -250,9 +250,10 @@ describe('a secret', () => {
   });
 
   test.each([
-    ['/etc/credstore', undefined, 'new'],
-    ['a drop-in', new Map([['etcd-password', '/opt/password']]), 'elsewhere'],
-  ])('is what the next start of the service will read from %s, not its running copy', (_, credentialSources, expected) => {
+    ['the running service, which a drop-in may have given another file', undefined, 'old'],
+    ['/etc/credstore for the next start', new Map<string, string>(), 'new'],
+    ['a drop-in for the next start', new Map([['etcd-password', '/opt/password']]), 'elsewhere'],
+  ])('is taken from %s', (_, credentialSources, expected) => {
     const texts: Record<string, string> = {
       '/etc/etcd-warden/config.yaml': 'clusters: {main: {endpoints: [a:1], user: root}}\nstores: {disk: {type: local, path: /srv}}',
       '/run/credentials/etcd-warden.service/etcd-password': 'old',

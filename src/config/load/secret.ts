@@ -24,7 +24,7 @@ export interface SecretContext {
   readonly check: boolean;
   /** Without a configuration file, the secrets of the service belong to other clusters and stores. */
   readonly fileless?: boolean;
-  /** The files that the unit of the service names for its credentials, if they were looked up. */
+  /** Set for a check of the service's next start: the files that its unit names for its credentials. */
   readonly credentialSources?: ReadonlyMap<string, string> | undefined;
 }
 
@@ -215,24 +215,34 @@ export function credentialStorePath(name: string, store = CREDENTIAL_STORES[0]!)
 export function findCredentialPath(name: string, env: SecretContext['env'], files: FileAccess): string {
   const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
   if (directory !== '') return join(directory, name);
-  const found = pathsOutsideService(name).find((path) => files.stat(path)?.kind === 'file');
-  return found ?? findUnknownCredential(name, files) ?? join(UNIT_CREDENTIALS, name);
+  const delivered = join(UNIT_CREDENTIALS, name);
+  const found = [...storedPathsOf(name), delivered].find((path) => files.stat(path)?.kind === 'file');
+  return found ?? findUnknownCredential(name, files) ?? delivered;
 }
 
 /** Returns the first location that could not be checked. The credential may be there, so it is not reported as missing. */
 function findUnknownCredential(name: string, files: FileAccess): string | undefined {
-  return CREDENTIAL_STORES.map((store) => credentialStorePath(name, store)).find((path) => files.stat(path)?.kind === 'unknown');
+  return storedPathsOf(name).find((path) => files.stat(path)?.kind === 'unknown');
 }
 
 function credentialFile(name: string, { env, files, fileless, credentialSources }: SecretContext): string | undefined {
   const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
-  const outside = fileless === true ? [] : [credentialSources?.get(name) ?? [], pathsOutsideService(name)].flat();
+  const outside = fileless === true ? [] : pathsOutsideService(name, credentialSources);
   return (directory === '' ? outside : [join(directory, name)]).find((path) => files.stat(path)?.kind === 'file');
 }
 
-/** The next start of the service reads a credential store. The running service may have an earlier version, so its copy comes last. */
-function pathsOutsideService(name: string): string[] {
-  return [...CREDENTIAL_STORES.map((store) => credentialStorePath(name, store)), join(UNIT_CREDENTIALS, name)];
+/**
+ * The copy of the running service comes first, because a drop-in may take it from elsewhere than a credential store.
+ * For the next start, that copy may be outdated.
+ */
+function pathsOutsideService(name: string, nextSources: SecretContext['credentialSources']): string[] {
+  const delivered = join(UNIT_CREDENTIALS, name);
+  if (nextSources === undefined) return [delivered, ...storedPathsOf(name)];
+  return [nextSources.get(name) ?? [], storedPathsOf(name), delivered].flat();
+}
+
+function storedPathsOf(name: string): string[] {
+  return CREDENTIAL_STORES.map((store) => credentialStorePath(name, store));
 }
 
 /**
