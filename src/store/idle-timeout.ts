@@ -7,7 +7,7 @@ import { WardenError } from '../errors.ts';
 import { formatDurationShort } from '../util/units.ts';
 import { getOrCreate } from '../util/values.ts';
 import { orAbort } from '../util/waiting.ts';
-import type { CallOptions, Store } from './types.ts';
+import type { CallOptions, ListOptions, Store, StoreReadOptions } from './types.ts';
 
 export const STORE_IDLE_TIMEOUT_MS = 15_000;
 
@@ -36,16 +36,10 @@ export function withIdleTimeout(store: Store): Store {
       return store.remarks ?? [];
     },
     lateSignal: timer.signal,
-    get: (key, options) => timer.call(() => store.get(key, timer.limit(options))),
+    get: (key, options) => timer.call(() => store.get(key, timer.watch(options))),
     head: (key, options) => timer.call(() => store.head(key, timer.limit(options))),
-    stream: (key, options) => timer.iterate(store.stream(key, timer.limit(options))),
-    list(prefix, options) {
-      const onResponse = (): void => {
-        timer.restart();
-        options.onResponse?.();
-      };
-      return timer.iterate(store.list(prefix, { ...timer.limit(options), onResponse }));
-    },
+    stream: (key, options) => timer.iterate(store.stream(key, timer.watch(options))),
+    list: (prefix, options) => timer.iterate(store.list(prefix, timer.watch(options))),
     readSpace: readSpace && ((options) => timer.call(() => readSpace(timer.limit(options)))),
     identifyDirectory: identifyDirectory && ((path, options) => timer.call(() => identifyDirectory(path, timer.limit(options)))),
   };
@@ -70,19 +64,28 @@ class IdleTimer {
     return { ...options, signal: AbortSignal.any([options.signal, this.signal]) };
   }
 
-  restart(): void {
+  /** Like {@link limit}, for a call that gets several responses. Each restarts the time. */
+  watch<Options extends ListOptions | StoreReadOptions>(options: Options): Options {
+    const onResponse = (): void => {
+      this.#restart();
+      options.onResponse?.();
+    };
+    return { ...this.limit(options), onResponse };
+  }
+
+  #restart(): void {
     this.#timer ??= setTimeout(() => this.#expire(), STORE_IDLE_TIMEOUT_MS).unref();
     this.#timer.refresh();
   }
 
   async call<T>(request: () => Promise<T>): Promise<T> {
     this.signal.throwIfAborted();
-    if (this.#pendingCalls === 0) this.restart();
+    if (this.#pendingCalls === 0) this.#restart();
     this.#pendingCalls += 1;
     try {
       // A hung disk ignores the signal.
       const response = await orAbort(request(), this.signal);
-      this.restart();
+      this.#restart();
       return response;
     } finally {
       this.#pendingCalls -= 1;

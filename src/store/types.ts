@@ -143,6 +143,8 @@ export interface StoreReadOptions extends CallOptions {
   readonly range?: Range | undefined;
   /** Defaults to the current version. */
   readonly version?: string | undefined;
+  /** An object store calls this whenever bytes arrive. On a slow link, an object or a block of it takes much longer. */
+  readonly onResponse?: (() => void) | undefined;
 }
 
 export interface Store {

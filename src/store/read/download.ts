@@ -68,7 +68,7 @@ export class Download {
 
   async *#attempt(slot: Slot): AsyncGenerator<Buffer, void> {
     const { location } = this.#source;
-    const { signal, maxLength = Infinity } = this.#options;
+    const { signal, maxLength = Infinity, onResponse } = this.#options;
     const response = await this.#request(slot);
     try {
       const end = this.#checkResponse(response);
@@ -76,6 +76,7 @@ export class Download {
       this.etag ??= response.etag;
       // The length is known before the body arrives, without a HEAD for every manifest.
       if (end - this.at > maxLength) throw tooLong(location, this.#key, end - this.at, maxLength);
+      if (onResponse !== undefined) response.body.on('data', () => onResponse());
       for await (const block of readBody(this.#source, response.body, end - this.at, signal)) {
         if (block.length > end - this.at) throw this.#misbehaves(`the response to GET of ${this.#key} is longer than requested`);
         this.at += block.length;

@@ -2,10 +2,13 @@ import { PassThrough } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { seeded } from '../../../test/support/random.ts';
+import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { RoundTrips } from '../../../test/support/stores/round-trips.ts';
 import { listAwaitedStores } from '../../disk/awaited-stores.ts';
+import { asError } from '../../errors.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { createCalls } from '../calls.ts';
+import { isLate, withIdleTimeout, withIdleTimeouts } from '../idle-timeout.ts';
 import { diagnose } from '../s3/faults.ts';
 import { TUNING } from '../tuning.ts';
 import { getObject, streamObject } from './objects.ts';
@@ -92,6 +95,29 @@ describe('a large object', () => {
     body.write(CONTENT.subarray(MIB, 2 * MIB));
     await waiting;
     await reader.return();
+  });
+
+  test.each(['get', 'stream'] as const)('is read by a report with %s over a link that takes 24 seconds for a block', async (method) => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const body = new PassThrough();
+    const source = sourceWith((request) => serve(request, { body, contentLength: MIB }));
+    await withIdleTimeouts(async () => {
+      const store = withIdleTimeout({
+        ...memoryStore('far'),
+        get: (key, options) => getObject(source, key, options),
+        stream: (key, options) => streamObject(source, key, options),
+      });
+      const reading = method === 'get' ? store.get('key', { signal }) : Array.fromAsync(store.stream('key', { signal }));
+      const failure = reading.then(() => undefined, asError);
+      for (let at = 0; at < MIB; at += MIB / 8) {
+        await vi.advanceTimersByTimeAsync(3_000);
+        body.write(Buffer.alloc(MIB / 8));
+      }
+      body.end();
+      expect(await failure).toBeUndefined();
+      expect(isLate(store)).toBe(false);
+    });
   });
 
   test('holds no slot while its reader pauses, and no connection after it stops', async () => {

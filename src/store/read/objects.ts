@@ -21,15 +21,15 @@ export async function getObject(source: ObjectSource, key: string, options: GetO
  * If the store throttles them, one more GET reads the rest.
  */
 export async function* streamObject(source: ObjectSource, key: string, options: StoreReadOptions): AsyncGenerator<Buffer, void> {
-  const { signal, range, version } = options;
+  const { signal, range, version, onResponse } = options;
   const { quota } = source;
-  const download = new Download(source, key, { signal, range, version });
+  const download = new Download(source, key, { signal, range, version, onResponse });
   const plain = streamPlain(source, download);
   try {
     const ranges = yield* readUntilRangesPay(plain, download, source.tuning.rangeBytes);
     if (ranges.length === 0) return;
     const downloadOf = (part: Range, reading: AbortSignal): Download =>
-      new Download(source, key, { signal: reading, range: part, version }, download.etag);
+      new Download(source, key, { signal: reading, range: part, version, onResponse }, download.etag);
     const readRange = (part: Range, reading: AbortSignal): Promise<Buffer[]> => {
       quota.recordRange();
       return downloadOf(part, reading).collect();
