@@ -1,4 +1,5 @@
 /** Decides whether a cluster keeps the daemon from pinging a heartbeat URL that it shares with others. Pure. */
+import { hasOnlyDirectories, isAboutAge } from '../../doctor/assessment/backups.ts';
 import type { FindingCode } from '../../telemetry/findings/findings.ts';
 import type { ClusterStatus } from './controller.ts';
 import { assessStoredBackups } from './protection-tracker.ts';
@@ -20,5 +21,12 @@ export function withholdsHeartbeat(status: ClusterStatus, nowMs: number): boolea
   if (isUnknown) return false;
   const { findings, backups } = assessStoredBackups(status, nowMs);
   const isNewestPartial = backups?.newest?.id !== backups?.newestComplete?.id;
-  return isNewestPartial || findings.some(({ code }) => SILENCING_CODES.has(code));
+  const counted = isServedByActiveDaemon(status, nowMs) ? findings.filter((finding) => !isAboutAge(finding)) : findings;
+  return isNewestPartial || counted.some(({ code }) => SILENCING_CODES.has(code));
+}
+
+/** With a directory on each host, a standby sees none of the new backups, but etcd records them. */
+function isServedByActiveDaemon({ leadership, lastServedMs, maxAgeMs, inventory }: ClusterStatus, nowMs: number): boolean {
+  if (leadership?.role !== 'standby' || lastServedMs === undefined) return false;
+  return hasOnlyDirectories(inventory) && nowMs - lastServedMs <= maxAgeMs;
 }

@@ -45,7 +45,11 @@ function evaluateIdleDaemon({ idleDaemon }: HostBackupFacts, findings: readonly 
   return [{ code: 'backups-stopped', measured, steps: [{ title, commands: [], decision: true }] }];
 }
 
-function isAboutAge({ code }: Finding): boolean {
+export function hasOnlyDirectories(inventory: BackupFacts['inventory']): boolean {
+  return inventory?.stores.every(({ store }) => inventory.directories?.includes(store)) === true;
+}
+
+export function isAboutAge({ code }: Finding): boolean {
   return code === 'no-backup' || code === 'too-old';
 }
 
@@ -82,8 +86,7 @@ function isAboutIdleDirectory({ code, subject }: Finding, facts: HostBackupFacts
 
 /** Without a shared store, this host cannot confirm the backups, and could not restore after the loss of the other one. */
 function pointingToActiveHost(finding: Finding, daemon: string, { inventory, idleDaemon }: HostBackupFacts): Finding {
-  const hasOnlyDirectories = inventory?.stores.every(({ store }) => inventory.directories?.includes(store)) === true;
-  if (!hasOnlyDirectories || !isAboutAge(finding) || idleDaemon !== undefined) return finding;
+  if (!hasOnlyDirectories(inventory) || !isAboutAge(finding) || idleDaemon !== undefined) return finding;
   return {
     ...finding,
     measured: `${finding.measured}; this host sees only its own directories, and the active daemon is ${daemon}`,
