@@ -15,7 +15,7 @@ import { readCatalog } from '../../catalog/load.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { exitCodeOf, JobResults, partsOf } from '../../daemon/once/parts.ts';
-import { assessCluster, faultOf } from '../../doctor/assessment/assess.ts';
+import { assessCluster, backupFaults } from '../../doctor/assessment/assess.ts';
 import { gatherBackupFacts } from '../../doctor/backups/gather.ts';
 import { reportOf, worst } from '../../doctor/report.ts';
 import { CHECKS, type Finding, type Verdict } from '../../doctor/types.ts';
@@ -118,7 +118,7 @@ test('status', async () => {
       disks: { disks: [], gaps: [], unchecked: [] },
       etcd: { kind: 'probed', view, report: reportCluster(view, maintenance) },
       stores: { kind: 'listed', ...listing, ...gathered, hidden: [], leftBehind: [], firstSinceMs: undefined },
-      faults: assessment.protection.causes.map(faultOf),
+      faults: backupFaults(assessment),
       advice: { advised: assessment.findings, steps: [] },
       daemon: { ...unit, schedule, startAdvice: 'start it', absence: absenceOf({ work, hasAlarm: false, ...unit }, 3 * HOUR_MS, NOW) },
     };

@@ -2,7 +2,7 @@
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { assessCluster, clusterFaults, faultOf, type Assessment, type Fault } from '../../doctor/assessment/assess.ts';
+import { assessCluster, backupFaults, clusterFaults, type Assessment, type Fault } from '../../doctor/assessment/assess.ts';
 import { idleDirectoriesOf } from '../../doctor/assessment/backups.ts';
 import { type InterimReport, withReportDeadlines } from '../../doctor/interim-report.ts';
 import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
@@ -37,7 +37,7 @@ async function clusterStatus(invocation: StatusInvocation, cluster: ClusterConfi
   const report: StatusReport = {
     ...facts,
     assessment,
-    faults: [...etcdFaults(assessment, facts), ...storeFaults(facts), ...assessment.protection.causes.map(faultOf)],
+    faults: [...etcdFaults(assessment, facts), ...storeFaults(facts), ...backupFaults(assessment)],
     advice: await findAdvice(assessment, facts, context),
     largestWriter: await findLargestWriter(assessment, facts, context),
     daemon: await describeDaemon(loaded, facts, context),

@@ -53,7 +53,7 @@ describe('the status page model', () => {
       [{}, 'ok'],
       [{ doctorRun }, 'bad'],
       [{ unaccepted: { lineage: 'L', clusterId: '1' } }, 'bad'],
-      [{ lastShortfall: { id: 'z', reasons: ['not signed'] } }, 'bad'],
+      [{ lastShortfall: { id: 'z', reasons: ['not signed'] } }, 'warn'],
       [{ doctorRun: unchecked }, 'unknown'],
       [{ inventory: undefined, newest: undefined, newestComplete: undefined }, 'unknown'],
       [storeOf({ missing: 3 }), 'warn'],

@@ -4,7 +4,7 @@ import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { type BackupInventory, inventoryOf } from '../../backup/inventory/inventory.ts';
 import { readCatalog } from '../../catalog/load.ts';
-import { assessCluster } from './assess.ts';
+import { assessCluster, backupFaults } from './assess.ts';
 import { listedFactsOf } from './backups.ts';
 import type { BackupTaker } from './facts.ts';
 import { WardenError } from '../../errors.ts';
@@ -39,11 +39,12 @@ function assess(inventory: BackupInventory, takenBy: BackupTaker) {
     texts: assessment.findings.map(({ measured }) => measured),
     isReady: assessment.unready.length === 0,
     protection: assessment.protection.state,
+    failsStatus: backupFaults(assessment).length > 0,
   };
 }
 
-const HEALTHY = { isReady: true, protection: 'protected' };
-const EXPOSED = { isReady: false, protection: 'exposed' };
+const HEALTHY = { isReady: true, protection: 'protected', failsStatus: false };
+const EXPOSED = { isReady: false, protection: 'exposed', failsStatus: true };
 
 describe.each(EVERYONE)('with backups taken by $kind', (takenBy) => {
   test('recent backups in all stores protect the cluster', async () => {
@@ -136,12 +137,17 @@ describe('a bucket that this shell cannot list', () => {
   });
 });
 
-test('a shortfall fails `status` until the next backup, and leaves the daemon ready', async () => {
+test('a shortfall fails `status` until the next backup, and leaves the daemon ready and the cluster partly protected', async () => {
   const shortAt = async (at: string) => {
     const warnings = [{ code: 'file-not-stored', message: '/key is not stored' }];
     return assess(await listWithoutBucket((hour) => (hour === at ? { warnings } : {})), STANDBY);
   };
-  expect(await shortAt('12')).toMatchObject({ isReady: true, protection: 'exposed', codes: ['store-unreachable', 'backup-failed'] });
+  expect(await shortAt('12')).toMatchObject({
+    isReady: true,
+    protection: 'limited',
+    failsStatus: true,
+    codes: ['store-unreachable', 'backup-failed'],
+  });
   expect(await shortAt('11')).toMatchObject({ ...HEALTHY, codes: ['store-unreachable'] });
 });
 

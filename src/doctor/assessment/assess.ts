@@ -135,6 +135,11 @@ export function clusterFaults({ findings }: Assessment, view: ClusterView | unde
   return [...faults, ...memberFaults(view, unhealthy)];
 }
 
+/** A shortfall fails `status` as it fails `backup`, although the cluster stays partly protected. */
+export function backupFaults({ findings, protection }: Assessment): Fault[] {
+  return [...protection.causes, ...findings.filter(({ isShortfall }) => isShortfall)].map(faultOf);
+}
+
 function failsCluster({ code, role }: Finding): boolean {
   const hasRival = code in RECOVERY_FINDINGS && FINDINGS[code].verdict === 'bad';
   return role === 'cause' || hasRival || REPLICATION_FAULT_CODES.some((each) => each === code);
@@ -151,7 +156,7 @@ function memberFaults({ members }: ClusterView, unhealthy: readonly string[]): F
   return faults;
 }
 
-export function faultOf({ code, measured }: Finding): Fault {
+function faultOf({ code, measured }: Finding): Fault {
   return { codes: [code], otherwise: measured };
 }
 

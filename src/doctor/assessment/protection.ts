@@ -26,9 +26,12 @@ export function protectionOf(findings: readonly Finding[], backups: BackupFacts 
   return { state: findings.some((finding) => restoreDangerOf(finding) !== 'no') ? 'limited' : 'protected', causes };
 }
 
-/** A failed attempt leaves the newest backup as it is. A backup with a shortfall replaces it. */
+/**
+ * A failed attempt leaves the newest backup as it is. A backup with a shortfall replaces it, and lacks something. If that
+ * stops a restore, another finding says so, such as `identity-mismatch`, or `too-old` for backups that nobody trusts.
+ */
 export function restoreDangerOf({ code, isShortfall }: Pick<Finding, 'code' | 'isShortfall'>): RestoreDanger {
-  return isShortfall === true ? 'yes' : (FINDINGS[code].endangersRestore ?? 'no');
+  return isShortfall === true ? 'partly' : (FINDINGS[code].endangersRestore ?? 'no');
 }
 
 function hasRecentCopy({ inventory, maxAgeMs }: BackupFacts, nowMs: number): boolean {

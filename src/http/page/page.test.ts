@@ -60,11 +60,11 @@ describe('the summary agrees with the details', () => {
 
   test('a failed backup, a shortfall or a limit is in the summary, also without details', () => {
     const failing = clusterOf('prod', { verdict: 'warn', findings: [failed] });
-    const short = clusterOf('prod', { verdict: 'bad', protection: 'exposed', findings: [{ ...failed, isShortfall: true }] });
+    const short = clusterOf('prod', { verdict: 'warn', protection: 'limited', findings: [{ ...failed, isShortfall: true }] });
     const limited = clusterOf('prod', { verdict: 'warn', protection: 'limited', findings: [{ code: 'store-ephemeral', measured: '' }] });
     const publicText = (cluster: typeof healthy): string => textOf(...withoutDetails(modelOf([cluster])).clusters);
     expect(headlineOf(modelOf([failing]))).toBe('The last backup of prod failed');
-    expect(publicText(short)).toContain('prod is not protected The newest backup falls short of its configuration.');
+    expect(publicText(short)).toContain('prod is only partly protected The newest backup falls short of its configuration.');
     expect(publicText(limited)).toContain('prod is only partly protected Backups are on no persistent volume.');
     expect(textOf(short) + textOf(limited)).not.toContain('Protected for');
   });
