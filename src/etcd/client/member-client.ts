@@ -39,6 +39,8 @@ const LEADERSHIP_TRANSFER_TIMEOUT_MS = 3_000;
 
 /** No provider of tokens can parse it. */
 const NO_TOKEN = 'etcd-warden';
+/** Early releases of 3.4, and 3.5.0 to 3.5.9, also reject it while authentication is off (AuthInfoFromCtx in auth/store.go). */
+const MAY_CHECK_TOKENS_WITHOUT_AUTH = /^3\.(?:4\.|5\.\d(?!\d))/;
 
 const DEACTIVATE = 2;
 const NOSPACE = 1;
@@ -164,8 +166,8 @@ export class MemberClient {
       this.#attempt(calls.RANGE, read, { signal, token, timeoutMs }).then(() => false, showsAuthentication);
     if (await isRejected(undefined)) return true;
     if (tls?.certFile === undefined || !(await isRejected(NO_TOKEN))) return false;
-    if (!(await this.status(signal)).version.startsWith('3.4.')) return true;
-    // Early releases of 3.4 check a token without authentication too. A login tells, but needs a quorum.
+    if (!MAY_CHECK_TOKENS_WITHOUT_AUTH.test((await this.status(signal)).version)) return true;
+    // A login tells, but needs a quorum.
     const login = this.#attempt(calls.AUTHENTICATE, {}, { signal, token: undefined, timeoutMs });
     return login.then(
       () => true,

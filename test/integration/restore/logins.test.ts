@@ -2,7 +2,7 @@
 /** A restore says what it does to users and roles, and does not turn authentication off unasked. */
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import { readDiskLogins } from '../../../src/restore/from-member/logins.ts';
 import { type LoginChanges, loginChangesOf } from '../../../src/restore/logins/changes.ts';
@@ -173,6 +173,22 @@ test.each(MINORS)('etcd %s shows its authentication also to a certificate of roo
     expect(await hasAuthentication()).toBe(true);
     await cluster.etcdctl(['auth', 'disable']);
     expect(await hasAuthentication()).toBe(false);
+  } finally {
+    removeDirectory(directory);
+  }
+});
+
+test('etcd before 3.5.10 rejects an invalid token without authentication too, which causes no refusal', async () => {
+  const directory = temporaryDirectory('logins');
+  try {
+    const { tls } = writeCertificates(directory, { clientCertRequired: true });
+    // Debian's 3.4 checks tokens in the same way.
+    await using cluster = await startCluster({ minor: '3.4', tls });
+    await withMember(cluster.access(), cluster.endpoints[0]!, async (client) => {
+      const status = await client.status(signal);
+      vi.spyOn(client, 'status').mockResolvedValue({ ...status, version: '3.5.9' });
+      expect(await client.hasAuthentication(signal)).toBe(false);
+    });
   } finally {
     removeDirectory(directory);
   }
