@@ -44,6 +44,11 @@ test('a scope of several nodes waits even without leader keys, and the note has 
   expect(waitingKeysOf(advice)).toEqual(['/service/a/status']);
 });
 
+test.each(['1', '1799533200000'])('another application whose key initialize is %s keeps its key status', async (value) => {
+  const advice = await adviceFor([], { values: { '/app/initialize': value, '/app/status': 'ready' } });
+  expect(advice.leaderKeys).toBeUndefined();
+});
+
 test('the keys that precede initialize decide about the wait too', async () => {
   const values = { '/service/a/config': '{"standby_cluster":{"port":5432}}', '/service/b/history': '[[1,1,"","","pg2"]]' };
   expect(waitingKeysOf(await adviceFor([...PATRONI, '/service/a/members/pg2'], { values }))).toEqual(['/service/b/status']);

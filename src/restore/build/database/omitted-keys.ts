@@ -24,9 +24,12 @@ export function prefixBefore(name: Buffer, bytes: Buffer, from = 0, to = bytes.l
   return at >= from && compareBytes(bytes, at, to, name, 0, name.length) === 0 ? bytes.toString('latin1', from, at) : undefined;
 }
 
-/** A scope of Patroni is a prefix whose key `initialize` has PostgreSQL's system identifier. */
+/**
+ * A scope of Patroni is a prefix whose key `initialize` has PostgreSQL's system identifier. Its upper 32 bits are the Unix
+ * time of initdb, so a flag or a counter of another application is shorter.
+ */
 export function isSystemIdentifier(value: Buffer): boolean {
-  return /^\d+$/.test(value.toString('latin1'));
+  return /^\d{19,20}$/.test(value.toString('latin1'));
 }
 
 export function isLeaderKey(scopes: Pick<ReadonlySet<string>, 'has'>, bytes: Buffer, from = 0, to = bytes.length): boolean {
