@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
+import { hex } from '../../etcd/ids.ts';
 import { dataKey, manifestKey } from '../../format/object-keys.ts';
 import { type MemberSetup, setupFor } from '../../platform/platform.ts';
 import type { PlanInput, PlanSource, PlanStore } from '../plan/types.ts';
@@ -54,6 +55,7 @@ export function planInputOf(
     areIdsUnknown: isSavedFirst && request.cluster.members.length > 1,
     attempt: request.attempt,
     rejectsOldTokens: prepared.rejectsOldTokens,
+    repeatsClusterId: repeatsClusterId(prepared),
     // Every host must apply the same changes.
     content: { ...request.content, revision: prepared.chosen?.recoveryPoint?.revision ?? request.content.revision },
     waitingKeys: waitingKeysOf(prepared.leases),
@@ -88,6 +90,11 @@ export function planInputOf(
     configured: context.config.file !== undefined,
     accessFlags: [...flags.access, ...(platform.local === undefined ? [] : flags.detectedTls)],
   };
+}
+
+/** Several members never repeat an ID, but the stores may know theirs from another host of the same restore. */
+function repeatsClusterId({ request: { cluster }, givenToken, clusterIds }: PreparedRestore): boolean {
+  return cluster.members.length === 1 && givenToken !== undefined && clusterIds.includes(hex(cluster.clusterId));
 }
 
 function planSource(options: RestoreOptions, prepared: PreparedRestore, { stores }: RestoreInputs): PlanSource {

@@ -11,6 +11,7 @@ export const NEWER_OBJECTS_NOTE =
   'the restored cluster has no record of nodes, pods and volumes that were created after the backup: find them before a controller deletes or duplicates them';
 
 const RESTART_TITLE = 'restart the clients that watch or cache keys';
+const REPEATED_ID_NOTE = 'the token gives etcd its old cluster ID with a lower raft term, so Patroni ignores it until its restart';
 
 /** Patroni reads its keys again by itself, and its restart would also restart PostgreSQL. */
 export const RESTART_CLIENTS: PlanStep = step({
@@ -49,6 +50,8 @@ export type Etcdctl = (...args: string[]) => string;
 export interface ClientFacts {
   /** Running clients may hold a token whose raft index the new log has not reached. etcd waits for that index before it rejects it. */
   readonly hasStaleTokens: boolean;
+  /** The data has a scope of Patroni, and the new cluster has the ID of an old one. */
+  readonly isIgnoredByPatroni?: boolean;
   /** The keys that make Patroni wait. Undefined if the data may have such keys, but could not be searched. */
   readonly waitingKeys: readonly string[] | undefined;
   /** Undefined if the addresses of the members are unknown, as in a StatefulSet. */
@@ -62,6 +65,7 @@ export function clientFactsOf(input: PlanInput, members: readonly MemberPlan[]):
   const changesPatroni = content.leaderKeys === 'omit' && PLATFORM_TABLE[platform].rancher === undefined;
   return {
     hasStaleTokens: source.auth !== false && input.rejectsOldTokens !== true,
+    isIgnoredByPatroni: content.leaderKeys === 'omit' && input.repeatsClusterId === true,
     waitingKeys: changesPatroni ? input.waitingKeys : [],
     etcdctl: endpoints.length === 0 ? undefined : (...args) => etcdctl({ ...login, endpoints }, ...args),
   };
@@ -72,8 +76,8 @@ export function clientFactsOf(input: PlanInput, members: readonly MemberPlan[]):
  * @param caches {@link RESTART_CLIENTS}, or its form for a platform
  */
 export function clientSteps(caches: PlanStep, facts: ClientFacts): PlanStep[] {
-  const { hasStaleTokens, waitingKeys } = facts;
-  const restarts = hasStaleTokens ? [restartLogins(facts), { ...caches, title: RESTART_TITLE }] : [caches];
+  const { waitingKeys } = facts;
+  const restarts = restartsOf(caches, facts);
   if (waitingKeys === undefined) return [...restarts, UNKNOWN_ELECTION];
   return waitingKeys.length === 0 ? restarts : [...restarts, electionStep(waitingKeys, facts.etcdctl)];
 }
@@ -87,19 +91,28 @@ export function withClientSteps(steps: readonly PlanStep[], input: PlanInput, me
   });
 }
 
-function restartLogins({ waitingKeys = [] }: ClientFacts): PlanStep {
+function restartsOf(caches: PlanStep, facts: ClientFacts): PlanStep[] {
+  const idNotes = facts.isIgnoredByPatroni === true ? [REPEATED_ID_NOTE] : [];
+  if (facts.hasStaleTokens) return [restartLogins(facts), { ...caches, title: RESTART_TITLE, notes: [...caches.notes, ...idNotes] }];
+  if (idNotes.length === 0) return [caches];
+  return [{ ...caches, title: `${RESTART_TITLE}, Patroni too`, notes: [...caches.notes, ...idNotes, patroniOrderOf(facts)] }];
+}
+
+function restartLogins(facts: ClientFacts): PlanStep {
   return step({
     name: 'restart-logins',
     title: 'restart each client that logs in with a password, Patroni too',
     why: 'etcd lets requests with an old token hang, so the client never logs in again',
     where: WHERE_PHRASES.sameClients,
     decision: true,
-    notes: [
-      waitingKeys.length > 0
-        ? 'restart Patroni on the standbys, then on the primary. That causes no failover: no node is promoted while Patroni waits'
-        : 'to avoid a failover, stop Patroni on the standbys, restart it on the primary, and start the standbys once it leads',
-    ],
+    notes: [patroniOrderOf(facts)],
   });
+}
+
+function patroniOrderOf({ waitingKeys = [] }: ClientFacts): string {
+  return waitingKeys.length > 0
+    ? 'restart Patroni on the standbys, then on the primary. That causes no failover: no node is promoted while Patroni waits'
+    : 'to avoid a failover, stop Patroni on the standbys, restart it on the primary, and start the standbys once it leads';
 }
 
 const ELECTION = {

@@ -690,6 +690,13 @@ test('a plan restarts no client for its password if the new raft log starts abov
   expect(stepOf(plan, 'restart-caches').title).toContain('but not a running Patroni');
 });
 
+test('with the old cluster ID, a plan restarts Patroni also without authentication', () => {
+  const changes = { source: plannedSource({ auth: false }), repeatsClusterId: true, waitingKeys: [] };
+  const withPatroni = planOf(plannedInput({ ...changes, content: { ...FULL_CONTENT, leaderKeys: 'omit' } }));
+  expect(stepOf(withPatroni, 'restart-caches').title).toBe('restart the clients that watch or cache keys, Patroni too');
+  expect(stepOf(planOf(plannedInput(changes)), 'restart-caches').title).not.toContain('Patroni too');
+});
+
 describe('the wait of Patroni', () => {
   const electionOf = (changes: Partial<PlanInput>): PlanStep | undefined =>
     planOf(plannedInput({ content: { ...FULL_CONTENT, leaderKeys: 'omit' }, ...changes })).steps.find(

@@ -120,6 +120,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly areIdsUnknown?: boolean;
   /** The new raft log starts above every login token. */
   readonly rejectsOldTokens?: boolean;
+  /** A single member gets the ID of an old cluster from a given token. */
+  readonly repeatsClusterId?: boolean;
   readonly minorReason: string;
   /** The builder for this host. Other hosts may use a different builder, with the same result. */
   readonly builder: BuilderChoice;
