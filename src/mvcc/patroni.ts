@@ -70,12 +70,17 @@ export class PatroniScopes {
     else scope.members.add(key.member);
   }
 
+  /** Returns the keys that have the marker of an earlier restore. */
+  markedKeys(): Buffer[] {
+    return [...this.#scopes].filter(([, scope]) => isMarked(scope)).map(([prefix]) => statusKeyOf(prefix));
+  }
+
   /** Returns the new `status` of each scope that must wait, sorted by key. */
   markers(isRestored: (key: Buffer) => boolean): WaitMarker[] {
     return [...this.#scopes]
       .filter(([, scope]) => mustWait(scope))
       .map(([prefix, { status }]) => ({
-        key: Buffer.from(`${prefix}/status`, 'latin1'),
+        key: statusKeyOf(prefix),
         value: Buffer.from(JSON.stringify({ ...objectOf(status), optime: WAIT_OPTIME })),
       }))
       .filter(({ key }) => isRestored(key))
@@ -85,8 +90,15 @@ export class PatroniScopes {
 
 /** A wait saves no row of a sole node, which has nobody to wait for, or of a standby cluster, which has no writes. */
 function mustWait(scope: Scope): boolean {
-  const wasWaiting = objectOf(scope.status)['optime'] === WAIT_OPTIME;
-  return wasWaiting || !(isSoleNode(scope) || isStandbyCluster(scope));
+  return isMarked(scope) || !(isSoleNode(scope) || isStandbyCluster(scope));
+}
+
+function isMarked({ status }: Scope): boolean {
+  return objectOf(status)['optime'] === WAIT_OPTIME;
+}
+
+function statusKeyOf(prefix: string): Buffer {
+  return Buffer.from(`${prefix}/status`, 'latin1');
 }
 
 /** A node that was down during the backup has no key, but may have a retained slot, or have been the primary. */

@@ -173,10 +173,9 @@ type Restarted = Pick<RebuildJournal, 'rebuild' | 'apiServers'> & { readonly mem
 
 /** @param journal undefined after the undo of a join, which does not record what the data is for */
 export function restartSteps(journal: Restarted | undefined, after: 'recovered' | 'undone', etcdctl?: Etcdctl): Step[] {
-  const changesPatroni = after === 'recovered' && journal?.rebuild.omitsLeaderKeys === true;
   const facts = {
     hasStaleTokens: hasStaleTokens(journal, after),
-    waitingKeys: changesPatroni ? journal.rebuild.waitingKeys : [],
+    waitingKeys: after === 'recovered' && journal !== undefined ? waitingKeysIn(journal.rebuild) : [],
     etcdctl,
   };
   const stepsWith = (caches: PlanStep): Step[] => clientSteps(caches, facts).map((step) => ({ ...step, isRoutine: true }));
@@ -185,6 +184,11 @@ export function restartSteps(journal: Restarted | undefined, after: 'recovered' 
   const caches = { ...restartCaches('API servers'), notes: lacksNewerObjects ? [NEWER_OBJECTS_NOTE] : [] };
   const hasRestartedApiServers = journal.member?.platform === 'kubeadm' && after === 'recovered';
   return [...(hasRestartedApiServers ? [] : [restartApiServers(journal, after)]), ...stepsWith(caches)];
+}
+
+/** Only an omission leaves them unknown. Kept keys can have the marker of an earlier restore. */
+function waitingKeysIn({ omitsLeaderKeys, waitingKeys }: Restarted['rebuild']): readonly string[] | undefined {
+  return omitsLeaderKeys === true ? waitingKeys : (waitingKeys ?? []);
 }
 
 /** An undo returns to a raft log that is below the tokens of the new cluster. */

@@ -62,11 +62,12 @@ export function clientFactsOf(input: PlanInput, members: readonly MemberPlan[]):
   const { source, content, platform, login } = input;
   const endpoints = members.flatMap(({ clientUrls }) => clientUrls);
   // RKE2 and k3s restore an export, which keeps every key.
-  const changesPatroni = content.leaderKeys === 'omit' && PLATFORM_TABLE[platform].rancher === undefined;
+  const isRancher = PLATFORM_TABLE[platform].rancher !== undefined;
+  const waitingKeys = content.leaderKeys === 'omit' ? input.waitingKeys : (input.waitingKeys ?? []);
   return {
     hasStaleTokens: source.auth !== false && input.rejectsOldTokens !== true,
     isIgnoredByPatroni: content.leaderKeys === 'omit' && input.repeatsClusterId === true,
-    waitingKeys: changesPatroni ? input.waitingKeys : [],
+    waitingKeys: isRancher ? [] : waitingKeys,
     etcdctl: endpoints.length === 0 ? undefined : (...args) => etcdctl({ ...login, endpoints }, ...args),
   };
 }

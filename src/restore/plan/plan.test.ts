@@ -717,6 +717,10 @@ describe('the wait of Patroni', () => {
     expect(electionOf({ waitingKeys: undefined })?.title).toContain('etcd-warden status');
   });
 
+  test('also ends with a command if kept keys have a marker', () => {
+    expect(electionOf({ content: { ...FULL_CONTENT, leaderKeys: 'keep' }, waitingKeys: ['/a/status'] })?.commands).toHaveLength(1);
+  });
+
   test('has no step without a marker', () => {
     expect(electionOf({ waitingKeys: [] })).toBeUndefined();
     expect(electionOf({ waitingKeys: ['/a/status'], platform: 'k3s' })).toBeUndefined();

@@ -163,7 +163,7 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly endpoints?: readonly string[];
   /** The certificates and the user with which `etcdctl` reaches the cluster. */
   readonly login?: Omit<ConnectionSettings, 'endpoints'> | undefined;
-  /** With omitted leader keys: the keys that make Patroni wait. Undefined if the data could not be searched. */
+  /** The keys that make Patroni wait. Undefined if the data could not be searched. */
   readonly waitingKeys?: readonly string[] | undefined;
   readonly owner: string | undefined;
   readonly skipHashCheck?: boolean;

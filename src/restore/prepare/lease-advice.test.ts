@@ -49,6 +49,14 @@ test.each(['1', '1799533200000'])('another application whose key initialize is %
   expect(advice.leaderKeys).toBeUndefined();
 });
 
+test.each([false, true])('kept keys still wait if the data has the marker of an earlier restore (a member: %s)', async (isMemberData) => {
+  const request = { ...BACKUP, keepsLeaderKeys: true, isMemberData };
+  const values = { '/service/a/status': '{"optime":9007199254740991}', '/service/b/status': '{"optime":5}' };
+  const keys = [...scopeOf('a'), ...scopeOf('b')];
+  expect(waitingKeysOf(await adviceFor(keys, { request, values }))).toEqual(['/service/a/status']);
+  expect(waitingKeysOf(await adviceFor(keys, { request, values, without: ['/service/a/status'] }))).toEqual([]);
+});
+
 test('the keys that precede initialize decide about the wait too', async () => {
   const values = { '/service/a/config': '{"standby_cluster":{"port":5432}}', '/service/b/history': '[[1,1,"","","pg2"]]' };
   expect(waitingKeysOf(await adviceFor([...PATRONI, '/service/a/members/pg2'], { values }))).toEqual(['/service/b/status']);

@@ -27,6 +27,8 @@ export interface LeaseAdvice {
   readonly leaderKeys: Content['leaderKeys'];
   /** Set if the search has found what `omit` changes. */
   readonly patroni?: PatroniChanges;
+  /** Set if `keep` also keeps the markers of an earlier restore. */
+  readonly keptMarkers?: readonly Buffer[];
   /** What happens to the leader keys. */
   readonly notes: readonly string[];
   readonly warnings: readonly string[];
@@ -38,8 +40,8 @@ export interface PatroniChanges {
 }
 
 /** Returns the keys that an operator has to delete after the restore, or undefined if the search has failed. */
-export function waitingKeysOf({ leaderKeys, patroni }: LeaseAdvice): string[] | undefined {
-  return leaderKeys === 'omit' ? patroni?.markers.map(({ key }) => String(key)) : [];
+export function waitingKeysOf({ leaderKeys, patroni, keptMarkers = [] }: LeaseAdvice): string[] | undefined {
+  return leaderKeys === 'omit' ? patroni?.markers.map(({ key }) => String(key)) : keptMarkers.map(String);
 }
 
 export interface LeaseRequest {
@@ -89,6 +91,12 @@ export class FoundKeys {
   }
 
   advice(request: LeaseRequest): LeaseAdvice {
+    const advice = this.#adviceOnLeaders(request);
+    const keptMarkers = advice.leaderKeys === 'omit' ? [] : this.#scopes.markedKeys().filter(this.#isRestored);
+    return keptMarkers.length === 0 ? advice : { ...advice, keptMarkers };
+  }
+
+  #adviceOnLeaders(request: LeaseRequest): LeaseAdvice {
     const [leaders, others] = [this.#leaders, this.#others];
     const risk = `the data has ${count(others.size, 'key')} with a lease: ${others.text()}. Leases restart, so a former holder can regain a lock`;
     const warnings =
