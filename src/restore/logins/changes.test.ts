@@ -31,6 +31,11 @@ test('the same users and roles, and no old data, are no change', () => {
   expect(linesOf([], { logins: { ...SAVED, isEnabled: false } })).toEqual([]);
 });
 
+test('turning authentication off names the restart that its return needs', () => {
+  const lines = linesOf([copy({})], { logins: { ...SAVED, isEnabled: false } });
+  expect(lines).toEqual([expect.stringMatching(/TURNED OFF.*auth enable.*restart each client that logs in with a password/)]);
+});
+
 test('names the users and roles that return, vanish or change, and no digest', () => {
   const users = [user('root', 'digest-4', 'root', 'rw'), user('new\nline', 'digest-5')];
   const roles = [

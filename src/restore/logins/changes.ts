@@ -113,7 +113,10 @@ function permissionsText({ name, permissions }: Role): string {
 }
 
 const AUTHENTICATION_TEXT = {
-  'turned-off': ['AUTHENTICATION IS TURNED OFF: every client can read and write, until you run `etcdctl auth enable`'],
+  'turned-off': [
+    // The raft log of such data starts at 1, so old tokens hang as soon as etcd checks them again.
+    'AUTHENTICATION IS TURNED OFF: every client can read and write, until you add the users and run `etcdctl auth enable`. Then restart each client that logs in with a password, Patroni too',
+  ],
   'turned-on': ['authentication is turned on again: clients need a login'],
   unchanged: [],
 };

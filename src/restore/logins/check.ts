@@ -100,7 +100,7 @@ export async function findNoAuthRefusal(
   context: JobContext,
 ): Promise<WardenError | undefined> {
   if (unprotects === undefined) return undefined;
-  const accept = 'add --accept-no-auth, and run `etcdctl auth enable` before clients can reach etcd';
+  const accept = 'add --accept-no-auth. Then add the users and run `etcdctl auth enable`, before clients can reach etcd';
   if (source.logins === undefined)
     return refused(
       `${unprotects} has authentication, and the users of ${source.name} cannot be read, so the restore might turn it off`,
