@@ -56,6 +56,8 @@ export interface ClientFacts {
   readonly waitingKeys: readonly string[] | undefined;
   /** Undefined if the addresses of the members are unknown, as in a StatefulSet. */
   readonly etcdctl: Etcdctl | undefined;
+  /** That command lacks the certificates or the user that the cluster needs. */
+  readonly lacksCredentials?: boolean;
 }
 
 export function clientFactsOf(input: PlanInput, members: readonly MemberPlan[]): ClientFacts {
@@ -69,7 +71,16 @@ export function clientFactsOf(input: PlanInput, members: readonly MemberPlan[]):
     isIgnoredByPatroni: content.leaderKeys === 'omit' && input.repeatsClusterId === true,
     waitingKeys: isRancher ? [] : waitingKeys,
     etcdctl: endpoints.length === 0 ? undefined : (...args) => etcdctl({ ...login, endpoints }, ...args),
+    lacksCredentials: lacksCredentials(input, endpoints),
   };
+}
+
+/** A restore needs no credentials while etcd is down, so it may have got none. */
+function lacksCredentials({ source, login }: PlanInput, endpoints: readonly string[]): boolean {
+  if (login?.tls?.certFile !== undefined) return false;
+  const lacksUser = source.auth === true && login?.user === undefined;
+  const lacksCertificates = endpoints.some((url) => url.startsWith('https:')) && login?.tls?.caFile === undefined;
+  return lacksUser || lacksCertificates;
 }
 
 /**
@@ -80,7 +91,7 @@ export function clientSteps(caches: PlanStep, facts: ClientFacts): PlanStep[] {
   const { waitingKeys } = facts;
   const restarts = restartsOf(caches, facts);
   if (waitingKeys === undefined) return [...restarts, UNKNOWN_ELECTION];
-  return waitingKeys.length === 0 ? restarts : [...restarts, electionStep(waitingKeys, facts.etcdctl)];
+  return waitingKeys.length === 0 ? restarts : [...restarts, electionStep(waitingKeys, facts.etcdctl, facts)];
 }
 
 export function withClientSteps(steps: readonly PlanStep[], input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
@@ -135,7 +146,11 @@ const UNKNOWN_ELECTION = step({
 const MAX_DELETIONS = 20;
 
 /** `doctor` and `status` print this step too. */
-export function electionStep(keys: readonly string[], etcdctlOf: Etcdctl | undefined): PlanStep {
+export function electionStep(
+  keys: readonly string[],
+  etcdctlOf: Etcdctl | undefined,
+  facts?: Pick<ClientFacts, 'lacksCredentials'>,
+): PlanStep {
   const deletionOf = (key: string): string => etcdctlOf?.('del', ...operands(key)) ?? command('etcdctl', 'del', ...operands(key));
   const remaining = keys.length - MAX_DELETIONS;
   return step({
@@ -147,6 +162,7 @@ export function electionStep(keys: readonly string[], etcdctlOf: Etcdctl | undef
       // The keys of the members return with their leases.
       "first let etcd run for Patroni's ttl, 30 s by default: until then, that list can show nodes that are down",
       ...(etcdctlOf === undefined ? ['add the endpoints and the credentials of the cluster'] : []),
+      ...(etcdctlOf !== undefined && facts?.lacksCredentials === true ? ['add the certificates or the --user that etcd needs'] : []),
       ...(remaining > 0 ? [`then \`etcd-warden status\` prints the commands for ${remaining} more`] : []),
     ],
   });

@@ -721,6 +721,12 @@ describe('the wait of Patroni', () => {
     expect(electionOf({ content: { ...FULL_CONTENT, leaderKeys: 'keep' }, waitingKeys: ['/a/status'] })?.commands).toHaveLength(1);
   });
 
+  test('says so if the command lacks the login that the data needs', () => {
+    const changes = { waitingKeys: ['/a/status'], source: plannedSource({ auth: true }) };
+    expect(electionOf(changes)?.notes.join()).toContain('--user');
+    expect(electionOf({ ...changes, login: { user: 'root', tls: { caFile: '/ca.crt' } } })?.notes.join()).not.toContain('--user');
+  });
+
   test('has no step without a marker', () => {
     expect(electionOf({ waitingKeys: [] })).toBeUndefined();
     expect(electionOf({ waitingKeys: ['/a/status'], platform: 'k3s' })).toBeUndefined();
