@@ -11,6 +11,9 @@ function stoppedAt(port: number, platform: 'systemd' | 'plain', clusterId?: stri
   return { platform, unit: `etcd-${port}`, next: launch, effective: launch, identity } as unknown as EtcdInstance;
 }
 
+const running = (instance: EtcdInstance): EtcdInstance => ({ ...instance, pid: process.pid });
+const [BARE, UNIT] = [stoppedAt(2379, 'plain'), stoppedAt(2479, 'systemd')];
+
 const BY_ENDPOINT = { main: { endpoints: ['http://127.0.0.1:2379'] }, events: { endpoints: ['http://127.0.0.1:2479'] } };
 const BY_ID = { main: { clusterIds: ['aa', 'bb'], endpoints: [] }, events: { clusterIds: ['cc'], endpoints: [] } };
 
@@ -19,7 +22,10 @@ test.each<[string, EtcdInstance[], Record<string, WantedCluster>, string[]]>([
   ['a member fits the cluster that has had its ID', [stoppedAt(2379, 'systemd', 'aa')], BY_ID, ['main']],
   ['a member of an unknown cluster fits none', [stoppedAt(2379, 'systemd', 'dd')], BY_ID, []],
   ['two units fit two clusters', [stoppedAt(2379, 'systemd'), stoppedAt(2479, 'systemd')], BY_ENDPOINT, ['main', 'events']],
-  ['a unit comes before a bare process', [stoppedAt(2379, 'plain'), stoppedAt(2479, 'systemd')], BY_ENDPOINT, ['events']],
+  ['a unit that is down comes before a running bare process', [running(BARE), UNIT], BY_ENDPOINT, ['events']],
+  ['a running unit does not come before a stopped etcd', [BARE, running(UNIT)], BY_ENDPOINT, ['main', 'events']],
+  ['a running unit does not come before a running bare process', [running(BARE), running(UNIT)], BY_ENDPOINT, ['main', 'events']],
+  ['two members that are down fit two clusters', [BARE, UNIT], BY_ENDPOINT, ['main', 'events']],
 ])('%s', async (_, instances, clusters, expected) => {
   expect(await findFitting(instances, Object.keys(clusters), (name) => Promise.resolve(clusters[name]!), signal)).toEqual(expected);
 });

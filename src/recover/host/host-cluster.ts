@@ -46,8 +46,7 @@ export async function findHostNames(
 }
 
 /**
- * An etcd that `recover` cannot stop and start counts only if no other fits. Returns none if the search does not finish,
- * because a further name might fit too.
+ * Returns none if the search does not finish, because a further name might fit too.
  */
 export async function findFitting(
   instances: readonly EtcdInstance[],
@@ -65,8 +64,10 @@ export async function findFitting(
   ).catch(() => []);
   signal.throwIfAborted();
   const members = found.flat();
-  const managed = members.filter(({ instance }) => isManaged(instance));
-  return [...new Set((managed.length > 0 ? managed : members).map(({ name }) => name))];
+  // A running etcd that `recover` cannot stop yields only to a member that is down. A guess must not roll back one that works.
+  const remaining = members.filter(({ instance }) => isManaged(instance) || instance.pid === undefined);
+  const areAllDown = remaining.length > 0 && remaining.every(({ instance }) => instance.pid === undefined);
+  return [...new Set((areAllDown ? remaining : members).map(({ name }) => name))];
 }
 
 async function readCluster(stores: readonly Store[], name: string, context: Context): Promise<WantedCluster> {
