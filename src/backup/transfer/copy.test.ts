@@ -195,6 +195,18 @@ describe('a requested copy', () => {
     expect(b.objects.has(acceptance)).toBe(false);
   });
 
+  test.each([
+    ['only warns if a policy denies the record of runs', 'store-denied', [], [expect.stringContaining('allow _runs/prod/')]],
+    ['fails for another fault in the record of runs', 'store-unavailable', ['failed'], []],
+  ] as const)('%s', async (_, code, outcomes, warnings) => {
+    const [a, b] = [memoryStore('a'), memoryStore('b')];
+    seedBackup([a], { stored });
+    b.fail('list', new WardenError(code, 'no'), '_runs/');
+    const report = await copy([a], b);
+    expect(report).toMatchObject({ backups: [{ outcome: 'copied' }], isIncomplete: false, warnings });
+    expect(report.runs.map(({ outcome }) => outcome)).toEqual(outcomes);
+  });
+
   test('publishes no backup whose hold it cannot write', async () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const { id } = seedBackup([a], { stored });

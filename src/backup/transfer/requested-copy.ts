@@ -16,6 +16,7 @@ import { errorDetails, refused } from '../../errors.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { withHeadroom } from '../../platform/headroom/rule.ts';
 import { copyRecord } from '../../runs/copy.ts';
+import { recordPrefix } from '../../runs/format.ts';
 import type { Store } from '../../store/types.ts';
 import { command } from '../../util/quote.ts';
 import { pushAll } from '../../util/values.ts';
@@ -115,7 +116,7 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
 }
 
 /** @returns no line for a source of which nothing is copied */
-async function copyRunsTo(to: Store, catalog: Catalog, { sources }: CopyRequest, { signal }: JobContext): Promise<CopyLine[]> {
+async function copyRunsTo(to: Store, catalog: Catalog, { sources, onWarning }: CopyRequest, { signal }: JobContext): Promise<CopyLine[]> {
   // The runs of two clusters with one name would hide each other's gaps.
   if (hasOtherCluster(catalog, to.name)) return [];
   const lines: CopyLine[] = [];
@@ -126,7 +127,13 @@ async function copyRunsTo(to: Store, catalog: Catalog, { sources }: CopyRequest,
       if (objects > 0) lines.push({ ...line, outcome: 'copied', bytes });
     } catch (error) {
       signal.throwIfAborted();
-      lines.push({ ...line, outcome: 'failed', bytes: 0, error: errorDetails(error) });
+      const details = errorDetails(error);
+      // A policy may allow only the cluster's directory. As in `backup`, that is no failure.
+      if (details.code === 'store-denied')
+        onWarning(
+          `the record of runs was not copied from ${from.name} to ${to.name}: ${details.message}. For \`report\`, allow ${recordPrefix(catalog.cluster)} in both stores, and copy again`,
+        );
+      else lines.push({ ...line, outcome: 'failed', bytes: 0, error: details });
     }
   }
   return lines;
