@@ -14,6 +14,8 @@ const ISOLATED_TESTS = [
   'src/store/local/delete.test.ts',
   'src/archive/zstd/frames-contexts.test.ts',
   'src/cli/output/terminal.test.ts',
+  'src/installed/identify-etcd.test.ts',
+  'src/installed/unused-example.test.ts',
   'src/util/net/certificates.test.ts',
 ];
 /** These unit tests are simulations, or take as long as one. `npm run test:slow` runs them. */
