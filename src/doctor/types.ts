@@ -35,6 +35,8 @@ export interface Finding {
   readonly isUnreached?: true;
   /** With `backup-failed`: the backup is stored, but falls short of its configuration. Not part of the JSON output. */
   readonly isShortfall?: true;
+  /** With `no-backup`: there are backups, but no trusted key has signed any. Not part of the JSON output. */
+  readonly isUnsigned?: true;
   /** Further measurements, one sentence each, the most significant first. */
   readonly evidence?: readonly string[];
   /** What to do in this cluster, as one sentence. Defaults to `act` in the FINDINGS table. */

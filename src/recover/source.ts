@@ -3,6 +3,7 @@ import { join, resolve } from 'node:path';
 import { newestAcceptedBackup, acceptedBackups } from '../catalog/choice.ts';
 import { requireSignedMarks } from '../catalog/latest-checks.ts';
 import type { Catalog } from '../catalog/types.ts';
+import { allRejectedText } from '../catalog/unsigned.ts';
 import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import type { DiskLogins } from '../mvcc/login-types.ts';
@@ -157,7 +158,9 @@ async function openNewest(situation: Situation, request: SourceRequest, context:
   const doubts = ranked.sources
     .filter((each) => !isUnreadable(each))
     .flatMap(({ place, doubts }) => doubts.map((doubt) => `${place}: ${doubt}`));
-  const message = ['no usable data was found', ...skipped, ...doubts, ...unlistedWarnings(context.inputs, undefined)].join('; ');
+  const rejection = (catalog && allRejectedText(catalog)) ?? [];
+  const causes = [skipped, doubts, rejection, unlistedWarnings(context.inputs, undefined)].flat();
+  const message = ['no usable data was found', ...causes].join('; ');
   throw new WardenError(failure, message, { hint: noDataHint(situation.member, context) });
 }
 

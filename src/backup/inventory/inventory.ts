@@ -1,6 +1,6 @@
 /** The inventory of a cluster's backups: the plain facts from which their health is assessed. */
 import { backupsFor, isRestorableFrom, newestFor } from '../../catalog/choice.ts';
-import { unsignedBackups } from '../../catalog/unsigned.ts';
+import { allRejectedText, unsignedBackups } from '../../catalog/unsigned.ts';
 import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../../catalog/generations/cluster-ids.ts';
 import { type Mismatch, mismatchOf } from '../../catalog/generations/mismatch.ts';
 import { backupsOfCluster, generationFor } from '../../catalog/generations/owner.ts';
@@ -97,6 +97,8 @@ export interface BackupInventory {
   readonly acceptedIds?: readonly string[];
   /** The IDs of backups that do not count, because no trusted key has signed them. Absent if there are none. */
   readonly unsigned?: readonly string[];
+  /** Set if that is true of every backup. It names the origin of the keys. */
+  readonly rejection?: string;
   readonly proof: {
     readonly newestProvedMs: number | undefined;
     /** Unproved backups that a member may still confirm, and why they have no proof yet. */
@@ -205,6 +207,7 @@ export function inventoryOf(catalog: Catalog, stores: readonly string[], options
   const generation = generationFor(catalog, clusterId);
   const disagreement = proofHistory(catalog, generation?.id).disagreement;
   const unsigned = unsignedBackups(catalog);
+  const rejection = allRejectedText(catalog);
   const window = changes && promisedWindow(catalog, changes, now.getTime());
   return {
     ...(maxAgeMs === undefined ? {} : { maxAgeMs }),
@@ -255,6 +258,7 @@ export function inventoryOf(catalog: Catalog, stores: readonly string[], options
     },
     ...(window === undefined ? {} : { window: windowJson(window) }),
     ...(unsigned.length === 0 ? {} : { unsigned }),
+    ...(rejection === undefined ? {} : { rejection }),
     ...historyOf(catalog, generation?.id),
     mismatch: generation && mismatchOf(catalog, generation),
     unaccepted:

@@ -126,9 +126,9 @@ function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
       const measured = `the newest ${counted} backup is unknown: ${unlisted}${lastFailure(facts)}`;
       return [{ code: 'backups-unknown', measured, ...(jobFaultOf(facts) !== undefined && JOB_FAULT_REMEDY) }];
     }
-    const areAllRejected = newest === undefined && inventory?.unsigned !== undefined;
-    const absence = areAllRejected ? 'none of the backups has a trusted signature' : `there is no ${counted} backup`;
-    return [{ code: 'no-backup', measured: `${absence}${partialText(inventory)}${lastFailure(facts)}` }];
+    if (newest === undefined && inventory?.rejection !== undefined)
+      return [{ code: 'no-backup', isUnsigned: true, measured: `${inventory.rejection}${lastFailure(facts)}` }];
+    return [{ code: 'no-backup', measured: `there is no ${counted} backup${partialText(inventory)}${lastFailure(facts)}` }];
   }
   const { id, timeMs } = newestComplete;
   const ageMs = nowMs - timeMs;

@@ -42,6 +42,7 @@ export interface StoresInventory extends Pick<
   readonly verification: Pick<BackupInventory['verification'], 'failed'>;
   readonly proof: Pick<BackupInventory['proof'], 'newestProvedMs' | 'wanting'>;
   readonly unsigned?: BackupInventory['unsigned'];
+  readonly rejection?: BackupInventory['rejection'];
   readonly limits?: BackupInventory['limits'];
   readonly doubted?: BackupInventory['doubted'];
   readonly readable?: BackupInventory['readable'];

@@ -180,6 +180,7 @@ function keysText({ newest }: BackupFacts): readonly string[] {
 
 function ageText({ newestComplete, counted = 'complete', maxAgeMs, drills, inventory }: BackupFacts, nowMs: number): string {
   const isEveryStoreListed = inventory?.stores.every(({ error }) => error === undefined) === true;
+  if (newestComplete === undefined && inventory?.rejection !== undefined) return 'only backups without a trusted signature';
   if (newestComplete === undefined) return isEveryStoreListed ? `no ${counted} backup` : `no ${counted} backup is known`;
   const ago = (ms: number): string => formatAgo(nowMs - ms);
   const provedMs = inventory?.proof.newestProvedMs;

@@ -8,6 +8,12 @@ export const SHORTFALL_TEXT = {
   act: 'Fix the reported cause, then run `etcd-warden backup`.',
 } as const;
 
+/** Replaces the text of `no-backup` if the trusted keys reject every backup. */
+export const UNSIGNED_TEXT = {
+  title: 'none of the backups has a trusted signature',
+  why: 'Restores ignore these backups, so they do not protect the cluster.',
+} as const;
+
 const TRACKED_BY_DAEMON = { scope: 'backups', foundBy: 'daemon', standby: false, notify: 'if-lasting', alert: 'active-daemon' } as const;
 
 const REPORTED_BY_COMMAND = {

@@ -62,9 +62,10 @@ test('names the file if its keys reject every backup, and does not deny that the
   configure({});
   const store = await backUp(second.endpoints[0]!, 'unsigned');
   configure({ signing: { trusted: [OPENSSH_PUBLIC] } });
-  for (const args of [['list'], ['verify'], ['get', 'latest', 'a'], ['status', '--endpoints', own.endpoints[0]!]]) {
+  const withEtcd = ['status', 'doctor'].map((name) => [name, '--endpoints', own.endpoints[0]!]);
+  for (const args of [['list'], ['verify'], ['get', 'latest', 'a'], ...withEtcd]) {
     const { stdout, stderr } = await warden(...args, '--from', store);
     expect(stdout + stderr).toContain(`${DEFAULT_FILE}, which --no-config ignores, have not signed the only backup`);
-    expect(stdout + stderr).not.toMatch(/no backup/);
+    expect(stdout + stderr).not.toMatch(/no (complete |verified )?backup/i);
   }
 });
