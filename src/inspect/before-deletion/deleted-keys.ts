@@ -8,7 +8,7 @@
 import type { Backup } from '../../catalog/types.ts';
 import type { RevisionRange, StoredSegment } from '../../changes/segments/segments.ts';
 import { keyText } from '../../etcd/kv/keys-client.ts';
-import { compareBigints, minOf } from '../../util/values.ts';
+import { compareBigints, maxOf, minOf } from '../../util/values.ts';
 import { MAX_CHANGES } from '../put/plan.ts';
 import type { KeyEntry, KeyRevision } from '../types.ts';
 
@@ -147,7 +147,7 @@ export class DeletedKeys {
   }
 
   choose(filter: DeletionFilter): ChosenDeletions {
-    const from = filter.from ?? this.#newestOf(filter) ?? 0n;
+    const from = filter.from ?? maxOf(this.#newestOf(filter) ?? 0n, this.#newestValueless());
     const isChosen = ({ by }: { readonly by: bigint }): boolean => from <= by && by <= this.#last;
     const unleased = this.#newestFirst(this.#unleased);
     const chosen = unleased.filter(isChosen);
@@ -166,6 +166,11 @@ export class DeletedKeys {
   #newestOf({ includesLeased }: DeletionFilter): bigint | undefined {
     const leased = includesLeased ? this.#newestFirst(this.#leased)[0] : undefined;
     return (this.#newestFirst(this.#unleased)[0] ?? leased)?.by;
+  }
+
+  /** An older deletion must not be undone in place of one whose values are lost. */
+  #newestValueless(): bigint {
+    return [...this.#pending.values()].reduce((newest, { by }) => (by <= this.#last ? maxOf(newest, by) : newest), 0n);
   }
 
   #keep(deleted: DeletedKey): void {
