@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { KeyRevision } from '../types.ts';
 import { DeletedKeys, type DeletionFilter } from './deleted-keys.ts';
 import { groupDeletions } from './deletion-groups.ts';
+import { lossOf } from './newer-values.ts';
 
 const NEWEST: DeletionFilter = { from: undefined, includesLeased: false };
 
@@ -80,12 +81,41 @@ describe('after a compaction at revision 50', () => {
     expect(chosen(addSnapshot(deleted, [1, 60], { a: [29, -45], b: [30, -45] }))).toEqual(['a@29', 'b@30']);
   });
 
+  test('a deletion whose values are lost is not replaced by an older one', () => {
+    const deleted = addSnapshot(inEtcd(50, { a: [-50] }), [1, 30], { done: [10, -11] });
+    expect(deleted.choose(NEWEST)).toMatchObject({ keys: [], valueless: 1, earlier: [{ by: 11n }] });
+    expect(chosen(deleted, { from: 11n })).toEqual(['done@10']);
+  });
+
   test('a value from before a gap may be stale, even if a newer source has the exact deletion', () => {
     const deleted = inEtcd(50, {});
     deleted.addChange(Buffer.from('a'), changeOf('a', -45), { kind: 'etcd' });
     deleted.until = 40n;
     expect(chosen(addSnapshot(deleted, [1, 30], { a: [10] }))).toEqual(['a@10?']);
     expect(deleted.gaps).toEqual([{ first: 31n, last: 40n }]);
+  });
+});
+
+describe('the loss that `get latest --put-prefix` would repair', () => {
+  /** Each key has the revisions of its creation and its deletion. The backup has those that start with `old`. */
+  function loss(lives: Readonly<Record<string, readonly [number, number]>>): string {
+    const changes = Object.fromEntries(Object.entries(lives).map(([key, [created, deleted]]) => [key, [created, -deleted]]));
+    const { keys } = inEtcd(1, changes).choose({ ...NEWEST, from: 1n });
+    const created = keys.map((each) => ({ ...each, put: { ...each.put, createRevision: each.put.main } }));
+    const found = lossOf(created, ({ key }) => key.toString().startsWith('old'))!;
+    return `${found.keys.map(({ key }) => key.toString()).join(' ')} from ${found.from}`;
+  }
+
+  test('lacks the jobs that finished before it, and those that came after it', () => {
+    expect(loss({ before: [10, 11], old: [2, 20], after: [21, 22] })).toBe('old from 20');
+  });
+
+  test('has the newer keys that a script deleted one by one', () => {
+    expect(loss({ old1: [2, 20], between: [10, 21], old2: [3, 22], last: [11, 23] })).toBe('last old2 between old1 from 20');
+  });
+
+  test('is undone from the deletion of a range, although a job of the backup finished earlier', () => {
+    expect(loss({ oldJob: [2, 12], old: [3, 20], added: [10, 20] })).toBe('old added oldJob from 20');
   });
 });
 

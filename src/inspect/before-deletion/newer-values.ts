@@ -27,7 +27,7 @@ export interface NewerValues {
   readonly from: bigint | undefined;
 }
 
-/** A key that the backup lacks counts too, unless it had a lease. */
+/** A key that the backup lacks counts too, if it had no lease and was lost with the added keys. */
 export async function findNewerValues(past: Past, query: NewerValuesQuery): Promise<NewerValues | undefined> {
   const { stored, own, signal } = query;
   const revision = BigInt(stored.backup.manifest.revision);
@@ -35,15 +35,34 @@ export async function findNewerValues(past: Past, query: NewerValuesQuery): Prom
   const filter = { from: revision + 1n, includesLeased: true };
   const search = await KeySearch.start(past.live, { ranges: [stored.range], own, last: undefined }, signal);
   if (!search.deleted.isFull) await search.readStored(past, filter, signal);
-  const deleted = search.deleted.choose(filter).keys.filter(({ key, put }) => put.lease === 0n || added.has(keyText(key)));
-  const written = deleted.filter(({ put }) => put.main > revision);
+  const isAdded = ({ key }: DeletedKey): boolean => added.has(keyText(key));
+  const deleted = search.deleted.choose(filter).keys.filter((each) => each.put.lease === 0n || isAdded(each));
+  const loss = lossOf(deleted, isAdded);
+  if (loss === undefined) return undefined;
+  const written = loss.keys.filter(({ put }) => put.main > revision);
   const isSameSize = ({ key, put }: DeletedKey): boolean => added.get(keyText(key))?.revision.valueBytes === put.valueBytes;
   const differing = written.filter((each) => !isSameSize(each));
   const newer = [...differing, ...(await findChanged(past, written.filter(isSameSize).slice(0, MAX_CHANGES), added, query))];
   if (newer.length === 0) return undefined;
-  const began = deleted.findLast(({ key }) => added.has(keyText(key)))?.by ?? newer.at(-1)!.by;
-  const from = groupDeletions(deleted).find(({ first }) => first <= began)!.first;
-  return { keys: newer.length, example: newer[0]!.key, from: from === deleted[0]!.by ? undefined : from };
+  return { keys: newer.length, example: newer[0]!.key, from: loss.from === deleted[0]!.by ? undefined : loss.from };
+}
+
+interface Loss {
+  /** The added keys, and the others that existed when those were deleted. A queue's other jobs do not belong to it. */
+  readonly keys: readonly DeletedKey[];
+  /** The first revision to undo. */
+  readonly from: bigint;
+}
+
+/** @param deleted newest first */
+export function lossOf(deleted: readonly DeletedKey[], isAdded: (deleted: DeletedKey) => boolean): Loss | undefined {
+  const [newest, oldest] = [deleted.find(isAdded)?.by, deleted.findLast(isAdded)?.by];
+  if (newest === undefined || oldest === undefined) return undefined;
+  const began = oldest === newest ? oldest : groupDeletions(deleted).find(({ first }) => first <= oldest)!.first;
+  const keys = deleted.filter((each) => isAdded(each) || (each.by >= began && each.put.createRevision < newest));
+  // What was deleted before the deletion of a whole range is more likely finished work than a part of the accident.
+  const endsWithRange = deleted.filter(({ by }) => by === newest).length > 1;
+  return { keys, from: endsWithRange ? newest : began };
 }
 
 /** Clients often write the same value again. */
