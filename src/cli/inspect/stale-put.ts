@@ -2,16 +2,20 @@
 import type { Backup } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { refused, WardenError } from '../../errors.ts';
+import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
-import { ownKeys } from '../../etcd/kv/own-keys.ts';
+import { KeysClient } from '../../etcd/kv/keys-client.ts';
+import { ownKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { findNewerValues, type NewerValues } from '../../inspect/before-deletion/newer-values.ts';
 import { Past } from '../../inspect/before-deletion/past.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import type { Change, PutPlan } from '../../inspect/put/plan.ts';
-import type { SameEtcd } from '../../inspect/same-etcd.ts';
+import { checkSameEtcd, type SameEtcd } from '../../inspect/same-etcd.ts';
+import { clusterOf } from '../../store/stores.ts';
 import { count } from '../../util/words.ts';
 import { printNote } from '../output/terminal.ts';
+import { chosenCluster } from '../selection.ts';
 import type { GetInvocation } from './flags.ts';
 import { getCommand, putArgs, undeleteCommand, undeleteHint } from './get-command.ts';
 import { type InspectedSnapshot, rangeOf, type Sources, type WrittenKeys } from './shared.ts';
@@ -27,16 +31,14 @@ interface PlannedPut extends WrittenKeys {
 
 export async function findStaleRefusal(invocation: GetInvocation, put: PlannedPut): Promise<WardenError | undefined> {
   const { arguments: args, options, context, output } = invocation;
-  const { prefix, plan, view, same, opened } = put;
+  const { prefix, plan, opened } = put;
   const { backup } = opened.snapshot;
   const namesData = args[0] !== 'latest' || options.at !== undefined || options.revision !== undefined;
   if (namesData || backup === undefined) return undefined;
   const added = plan.changes.filter(({ kind }) => kind === 'added');
   if (prefix && plan.changes.length === 0)
     printNote(output, `keys that were deleted before this backup, or created after it, are not in it; ${undeleteHint(invocation)}`);
-  // The revisions of another cluster say nothing about which value is newer.
-  const isOwnBackup = backup.manifest.clusterId === hex(view.clusterId) && same.kind !== 'other';
-  if (added.length === 0 || !isOwnBackup) return undefined;
+  if (added.length === 0 || !(await continuesBackup(invocation, put, backup))) return undefined;
   const newer = await searchNewerValues(invocation, put, backup, added).catch((error: unknown) => {
     context.signal.throwIfAborted();
     // A user may have permissions for the keys of the backup, but not for their whole prefix.
@@ -53,6 +55,20 @@ export async function findStaleRefusal(invocation: GetInvocation, put: PlannedPu
   );
 }
 
+/** The revisions of an unrelated cluster say nothing about which value is newer. A restored one has another ID, but is related. */
+async function continuesBackup({ context, loaded }: GetInvocation, { view, same, opened }: PlannedPut, backup: Backup): Promise<boolean> {
+  if (isOfCluster(backup, view)) return same.kind !== 'other';
+  const config = clusterOf(context.config, chosenCluster(loaded));
+  const live = new KeysClient(accessOf(config));
+  const identity = Buffer.from(ownKey(config.keyPrefix, 'identity'));
+  const request = { directory: opened.directory, revision: opened.held.last, live, identity, signal: context.signal };
+  return (await checkSameEtcd(request).finally(() => live.close())).kind === 'same';
+}
+
+function isOfCluster({ manifest }: Backup, view: ClusterView): boolean {
+  return manifest.clusterId === hex(view.clusterId);
+}
+
 function searchNewerValues(
   invocation: GetInvocation,
   put: PlannedPut,
@@ -66,7 +82,8 @@ function searchNewerValues(
     if (history.obstacle !== undefined) warnUnread(invocation, history.obstacle);
     const stored = { ...sources, backup, range, scratchDirectory: scratchDirectory(context.config) };
     const query = { stored, directory: opened.directory, added, own: ownKeys(config.keyPrefix), scratch, signal: context.signal };
-    return findNewerValues(new Past(history, stored), query);
+    // The change log of the cluster before a restore has writes that this one never had.
+    return findNewerValues(new Past(history, isOfCluster(backup, view) ? stored : undefined), query);
   });
 }
 

@@ -9,6 +9,7 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { run } from '../../support/processes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
+import { startRestored } from '../../support/restore/recover.ts';
 import { initialClusterOf, newSites } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { dataCommandsIn } from '../../support/screen.ts';
@@ -32,8 +33,20 @@ async function warden(args: readonly string[], ask?: (question: string) => Promi
 beforeAll(async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   await cluster.fill({ keys: 20, valueBytes: 50 });
+  await cluster.etcdctl(['put', '/app/a', 'old']);
   await warden(['backup', '--to', store, '--endpoints', cluster.endpoints[0]!]);
   await warden(['export', 'latest', snapshot, '--from', store]);
+});
+
+test('`get latest --put` refuses a value that the restored cluster has replaced before its deletion', async () => {
+  await using cluster = await startRestored(snapshot, join(directory, 'written'));
+  await cluster.etcdctl(['put', '/app/a', 'new']);
+  await cluster.etcdctl(['del', '/app/a']);
+  const flags = ['--put', '--yes', '--accept-cluster', '--from', store, '--endpoints', cluster.endpoints[0]!];
+  expect(await warden(['get', 'latest', '/app/a', ...flags])).toMatchObject({
+    code: 14,
+    stderr: expect.stringContaining('undelete /app/a'),
+  });
 });
 
 test('backups of a cluster that etcdutl restored are refused until accept-cluster, which needs no backup of the new cluster', async () => {
