@@ -253,7 +253,7 @@ describe('what --json prints', () => {
   test('undelete: keys, and a Kubernetes object', async () => {
     for (const key of ['/k/1', '/k/2']) await cluster.etcdctl(['del', key]);
     await call('undelete', ['undelete', '/k/', '--prefix', '--yes', ...from()], 0);
-    await call('undelete', ['undelete', '/k/', '--prefix', '--yes', ...from()], 0);
+    await call('undelete', ['undelete', '/k/1', '--yes', ...from()], 0);
     await call('undelete', ['undelete', '/k/1', ...from()], 0);
     const [namespace, object] = ['/registry/namespaces/lost', '/registry/configmaps/lost/app'];
     await cluster.etcdctl(['put', '/registry/namespaces/kept', '{"apiVersion":"v1","kind":"Namespace"}']);

@@ -94,6 +94,21 @@ describe.each(minorsUnderTest())('without a store, on etcd %s', (minor) => {
     const { code, stdout } = await withoutStore('undelete /app/ --prefix --yes');
     expect([code, await state()]).toEqual([0, 'a=waiting b=refilled c=waiting d=refilled']);
     expect(stdout).toMatch(/EARLIER DELETIONS[^]*1 key +\/app\/done/);
+    const retry = await withoutStore('undelete /app/ --prefix --yes');
+    expect([retry.code, retry.stderr, await state()]).toEqual([
+      14,
+      expect.stringContaining('already undone'),
+      expect.not.stringContaining('done'),
+    ]);
+    await follow(retry, 'undelete');
+    expect(await state()).toContain('done=job');
+  });
+
+  test('a key that a client has replaced since does not hide the deletion', async () => {
+    for (const key of ['a', 'b']) await put(`/app/${key}`, 'old');
+    await remove('/app/a', '/app/b');
+    await put('/app/b', 'new');
+    expect([(await withoutStore('undelete /app/ --prefix --yes')).code, await state()]).toEqual([0, 'a=old b=new']);
   });
 
   test('a compaction at the revision of the deletion leaves nothing, and one just before it leaves all', async () => {

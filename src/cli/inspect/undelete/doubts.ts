@@ -2,6 +2,8 @@
 import type { DeletedKey } from '../../../inspect/before-deletion/deleted-keys.ts';
 import type { DeletionGroup } from '../../../inspect/before-deletion/deletion-groups.ts';
 import type { Past } from '../../../inspect/before-deletion/past.ts';
+import type { UndoneDeletion } from '../../../inspect/before-deletion/undone-deletion.ts';
+import { displayKey } from '../../../inspect/display/text.ts';
 import { formatDurationShort } from '../../../util/units.ts';
 import { count } from '../../../util/words.ts';
 import type { UndeleteInvocation } from '../flags.ts';
@@ -20,12 +22,23 @@ interface DoubtInputs {
   readonly found: FoundDeletions;
   readonly deletion: DeletionGroup;
   readonly sinceMs: number | undefined;
+  readonly undone?: UndoneDeletion | undefined;
   /** Returns the `get` that writes the stale values. */
   readonly staleCommand: () => string;
 }
 
 export function findDoubts(invocation: UndeleteInvocation, inputs: DoubtInputs): Doubt[] {
-  return [staleDoubt(invocation, inputs), sinceDoubt(invocation, inputs)].filter((doubt) => doubt !== undefined);
+  const doubts = [rerunDoubt(invocation, inputs), staleDoubt(invocation, inputs), sinceDoubt(invocation, inputs)];
+  return doubts.filter((doubt) => doubt !== undefined);
+}
+
+function rerunDoubt(invocation: UndeleteInvocation, { undone, deletion }: DoubtInputs): Doubt | undefined {
+  if (undone === undefined) return undefined;
+  return {
+    message: `the newer deletion at revision ${undone.revision} is already undone: ${displayKey(undone.key)} is back with its value`,
+    hint: `To undo the deletion before it too: \`${commandFor(invocation, `${deletion.first}-${deletion.last}`)}\``,
+    question: 'of an earlier deletion',
+  };
 }
 
 function staleDoubt({ context }: UndeleteInvocation, { found, staleCommand }: DoubtInputs): Doubt | undefined {

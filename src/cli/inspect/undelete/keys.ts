@@ -7,6 +7,7 @@ import { SAME_HISTORY } from '../../../format/history-comparison.ts';
 import type { DeletionGroup } from '../../../inspect/before-deletion/deletion-groups.ts';
 import { KeySearch } from '../../../inspect/before-deletion/key-search.ts';
 import { readLastValues } from '../../../inspect/before-deletion/last-values.ts';
+import { findUndoneDeletion } from '../../../inspect/before-deletion/undone-deletion.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
 import { liveAt } from '../../../inspect/revisions.ts';
 import type { KeyDirectory } from '../../../inspect/types.ts';
@@ -66,12 +67,14 @@ interface Undeletion {
 }
 
 async function write(invocation: UndeleteInvocation, undeletion: Undeletion): Promise<CommandResult> {
-  const { options } = invocation;
+  const { options, context } = invocation;
   const { request, keys, running, stored, found, deletion } = undeletion;
   const usesStores = found.keys.some(({ source }) => source.kind !== 'etcd');
   const origin = usesStores && stored.kind !== 'none' ? stored : undefined;
   const put = equivalentGet(invocation, undeletion);
-  const doubts = findDoubts(invocation, { ...undeletion, sinceMs: request.sinceMs, staleCommand: () => getCommand(put, {}) });
+  const choosesNewest = keys.prefix && found.from === undefined;
+  const undone = choosesNewest ? await findUndoneDeletion(running.history, rangeOf(keys), deletion.last, context.signal) : undefined;
+  const doubts = findDoubts(invocation, { ...undeletion, undone, sinceMs: request.sinceMs, staleCommand: () => getCommand(put, {}) });
   const directory = await openValues(invocation, undeletion);
   try {
     const result = await putKeys(put, {
