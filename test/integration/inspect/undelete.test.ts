@@ -280,6 +280,21 @@ describe('undelete', () => {
       expect(await state()).toBe('a=old b=new c=new');
     });
 
+    test('with --yes, refuses an earlier life of a key while another name has a newer backup', async () => {
+      await put('/app/a', 'first');
+      await remove('/app/a');
+      await warden.backup();
+      await put('/app/a', 'second');
+      await remove('/app/a');
+      await withoutStore(`backup --to ${warden.disk}`);
+      await put('/tick', '');
+      await compact();
+      const refusal = await withStore('undelete /app/a --yes');
+      expect([refusal.code, await state()]).toEqual([14, '']);
+      await follow(refusal, 'undelete');
+      expect(await state()).toBe('a=second');
+    });
+
     test('says how old the values are if no source has them, and with --yes prints the `get` instead', async () => {
       const { id } = await loseKeys();
       await compact();

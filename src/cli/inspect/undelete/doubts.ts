@@ -23,12 +23,14 @@ interface DoubtInputs {
   readonly deletion: DeletionGroup;
   readonly sinceMs: number | undefined;
   readonly undone?: UndoneDeletion | undefined;
+  /** Names a newer backup under another cluster name, with its command. */
+  readonly elsewhere?: string | undefined;
   /** Returns the `get` that writes the stale values. */
   readonly staleCommand: () => string;
 }
 
 export function findDoubts(invocation: UndeleteInvocation, inputs: DoubtInputs): Doubt[] {
-  const doubts = [rerunDoubt(invocation, inputs), staleDoubt(invocation, inputs), sinceDoubt(invocation, inputs)];
+  const doubts = [rerunDoubt, staleDoubt, otherNameDoubt, sinceDoubt].map((find) => find(invocation, inputs));
   return doubts.filter((doubt) => doubt !== undefined);
 }
 
@@ -51,6 +53,17 @@ function staleDoubt({ context }: UndeleteInvocation, { found, staleCommand }: Do
     message: `${count(stale.length, 'value')} may be stale: the data is ${age}, and no source has the writes between revision ${oldest.intactUntil} and the deletion${unread}`,
     hint: `To write that data anyway: \`${staleCommand()}\``,
     question: `from data that is ${age}`,
+  };
+}
+
+/** A gap after the deletion is usually only a warning, because nothing could fill it. */
+function otherNameDoubt(invocation: UndeleteInvocation, { elsewhere, found, deletion }: DoubtInputs): Doubt | undefined {
+  const mayMissNewer = found.from === undefined && found.gaps.some(({ first }) => first > deletion.last);
+  if (elsewhere === undefined || !mayMissNewer) return undefined;
+  return {
+    message: `there may be a newer deletion: ${elsewhere}`,
+    hint: `To undo the older one: \`${commandFor(invocation, `${deletion.first}-${deletion.last}`)}\``,
+    question: 'although a newer backup was not searched',
   };
 }
 

@@ -74,7 +74,13 @@ async function write(invocation: UndeleteInvocation, undeletion: Undeletion): Pr
   const put = equivalentGet(invocation, undeletion);
   const choosesNewest = keys.prefix && found.from === undefined;
   const undone = choosesNewest ? await findUndoneDeletion(running.history, rangeOf(keys), deletion.last, context.signal) : undefined;
-  const doubts = findDoubts(invocation, { ...undeletion, undone, sinceMs: request.sinceMs, staleCommand: () => getCommand(put, {}) });
+  const doubts = findDoubts(invocation, {
+    ...undeletion,
+    undone,
+    elsewhere: origin?.elsewhere,
+    sinceMs: request.sinceMs,
+    staleCommand: () => getCommand(put, {}),
+  });
   const directory = await openValues(invocation, undeletion);
   try {
     const result = await putKeys(put, {
