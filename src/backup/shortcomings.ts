@@ -11,6 +11,8 @@ import type { BackupRun } from '../runs/types.ts';
 export interface Shortfall {
   readonly id: string;
   readonly reasons: readonly string[];
+  /** It has none of the clients' data. */
+  readonly lacksData?: boolean;
 }
 
 type Outcome = Pick<BackupResult, 'id' | 'suspect' | 'unaccepted' | 'stores' | 'warnings'>;

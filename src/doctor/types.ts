@@ -35,6 +35,8 @@ export interface Finding {
   readonly isUnreached?: true;
   /** With `backup-failed`: the backup is stored, but falls short of its configuration. Not part of the JSON output. */
   readonly isShortfall?: true;
+  /** With `isShortfall`: the backup has none of the clients' data. Not part of the JSON output. */
+  readonly lacksData?: true;
   /** With `no-backup`: there are backups, but no trusted key has signed any. Not part of the JSON output. */
   readonly isUnsigned?: true;
   /** Further measurements, one sentence each, the most significant first. */

@@ -114,6 +114,11 @@ export function shortfallsOf({ warnings }: Pick<Manifest, 'warnings'>): string[]
   return warnings.filter(isShortfall).map(({ message }) => message);
 }
 
+/** Every other shortfall leaves the clients' data in the backup. */
+export function lacksClientData(warnings: readonly { readonly code: string }[]): boolean {
+  return warnings.some(({ code }) => code === ('only-v2-data' satisfies WarningCode));
+}
+
 // Marks a backup whose member was seen without quorum. The other members may have continued, so its data may be stale.
 
 export const NO_QUORUM_WARNING = 'no-quorum';

@@ -4,7 +4,7 @@ import type { BackupResult } from '../../backup/backup.ts';
 import { isSuccess, type Shortfall } from '../../backup/shortcomings.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError, type ErrorCode } from '../../errors.ts';
-import { isShortfall, shortfallsOf } from '../../format/backup-warnings.ts';
+import { isShortfall, lacksClientData, shortfallsOf } from '../../format/backup-warnings.ts';
 import { filesGapOf, staleFilesOf } from '../../format/files-gap.ts';
 import { sendHeartbeat } from '../../notify/heartbeat.ts';
 import { LOG_MESSAGES } from '../../telemetry/logger.ts';
@@ -455,7 +455,7 @@ export class BackupSchedule {
     this.#clearFailures();
     if (reasons.length > 0) {
       this.#shortfalls = earlierShortfalls + 1;
-      this.#lastShortfall = { id, reasons };
+      this.#lastShortfall = { id, reasons, ...(lacksClientData(warnings) && { lacksData: true }) };
     }
     this.#lastSuccessMs = clock.now();
     this.#saveAttempt(undefined);

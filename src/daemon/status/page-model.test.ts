@@ -54,6 +54,7 @@ describe('the status page model', () => {
       [{ doctorRun }, 'bad'],
       [{ unaccepted: { lineage: 'L', clusterId: '1' } }, 'bad'],
       [{ lastShortfall: { id: 'z', reasons: ['not signed'] } }, 'warn'],
+      [{ lastShortfall: { id: 'z', reasons: ['only v2 keys'], lacksData: true } }, 'bad'],
       [{ doctorRun: unchecked }, 'unknown'],
       [{ inventory: undefined, newest: undefined, newestComplete: undefined }, 'unknown'],
       [storeOf({ missing: 3 }), 'warn'],

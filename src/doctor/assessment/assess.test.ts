@@ -151,6 +151,12 @@ test('a shortfall fails `status` until the next backup, and leaves the daemon re
   expect(await shortAt('11')).toMatchObject({ ...HEALTHY, codes: ['store-unreachable'] });
 });
 
+test("a backup without any of the clients' data leaves the cluster not protected", async () => {
+  const warnings = [{ code: 'only-v2-data', message: 'the clients use only the v2 API' }];
+  const inventory = await listWithoutBucket((hour) => (hour === '12' ? { warnings } : {}));
+  expect(assess(inventory, STANDBY)).toMatchObject({ isReady: true, protection: 'exposed', failsStatus: true });
+});
+
 test('a missing disk only limits the protection while another store has a recent backup', async () => {
   const withoutDisk = (inventory: BackupInventory): BackupInventory => ({
     ...inventory,

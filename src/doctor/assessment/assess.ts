@@ -135,9 +135,10 @@ export function clusterFaults({ findings }: Assessment, view: ClusterView | unde
   return [...faults, ...memberFaults(view, unhealthy)];
 }
 
-/** A shortfall fails `status` as it fails `backup`, although the cluster stays partly protected. */
+/** A shortfall fails `status` as it fails `backup`, also if the cluster stays partly protected. */
 export function backupFaults({ findings, protection }: Assessment): Fault[] {
-  return [...protection.causes, ...findings.filter(({ isShortfall }) => isShortfall)].map(faultOf);
+  const faulty = new Set([...protection.causes, ...findings.filter(({ isShortfall }) => isShortfall)]);
+  return [...faulty].map(faultOf);
 }
 
 function failsCluster({ code, role }: Finding): boolean {

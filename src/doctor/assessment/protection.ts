@@ -30,7 +30,8 @@ export function protectionOf(findings: readonly Finding[], backups: BackupFacts 
  * A failed attempt leaves the newest backup as it is. A backup with a shortfall replaces it, and lacks something. If that
  * stops a restore, another finding says so, such as `identity-mismatch`, or `too-old` for backups that nobody trusts.
  */
-export function restoreDangerOf({ code, isShortfall }: Pick<Finding, 'code' | 'isShortfall'>): RestoreDanger {
+export function restoreDangerOf({ code, isShortfall, lacksData }: Pick<Finding, 'code' | 'isShortfall' | 'lacksData'>): RestoreDanger {
+  if (lacksData === true) return 'yes';
   return isShortfall === true ? 'partly' : (FINDINGS[code].endangersRestore ?? 'no');
 }
 

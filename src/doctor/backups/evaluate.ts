@@ -2,6 +2,7 @@
 import type { InventoryBackup } from '../../backup/inventory/inventory.ts';
 import { MAX_UNPROVED_MS } from '../../backup/inventory/limits.ts';
 import type { Shortfall } from '../../backup/shortcomings.ts';
+import { lacksClientData } from '../../format/backup-warnings.ts';
 import { timeOfId } from '../../format/ids.ts';
 import { describeFaults } from '../../kubernetes/encryption/needed-keys.ts';
 import type { Step } from '../../step.ts';
@@ -372,15 +373,18 @@ function evaluateShortfall({ newest, lastShortfall, inventory }: BackupFacts, no
   // The daemon's own result comes first, because it also has what failed after the manifest was written.
   const candidates: (Shortfall | undefined)[] = [
     lastShortfall,
-    newest && { id: newest.id, reasons: newest.shortfalls?.map(({ message }) => message) ?? [] },
+    newest && shortfallOf(newest),
     untrusted === undefined ? undefined : { id: untrusted, reasons: [UNTRUSTED] },
   ];
   const known = candidates.filter((each) => each !== undefined);
   const last = known.find(({ id }) => known.every((other) => other.id <= id));
   if (last === undefined || last.reasons.length === 0) return [];
-  return [
-    { code: 'backup-failed', isShortfall: true, measured: `backup ${last.id} is stored, but falls short: ${last.reasons.join('; ')}` },
-  ];
+  const measured = `backup ${last.id} is stored, but falls short: ${last.reasons.join('; ')}`;
+  return [{ code: 'backup-failed', isShortfall: true, ...(last.lacksData === true && { lacksData: true }), measured }];
+}
+
+function shortfallOf({ id, shortfalls = [] }: Pick<InventoryBackup, 'id' | 'shortfalls'>): Shortfall {
+  return { id, reasons: shortfalls.map(({ message }) => message), lacksData: lacksClientData(shortfalls) };
 }
 
 // Finds the stores that have received no backup for longer than `maxAge`, while other stores have.

@@ -118,10 +118,11 @@ function publicCluster({
 /** Without their subjects, several findings can be identical. */
 function publicFindings(findings: readonly Finding[]): Finding[] {
   const byCode = new Map(findings.filter(({ code }) => code in FINDINGS).map((finding) => [finding.code, finding]));
-  return [...byCode.values()].map(({ code, isUnreached, isShortfall }) => ({
+  return [...byCode.values()].map(({ code, isUnreached, isShortfall, lacksData }) => ({
     code,
     measured: '',
     ...(isUnreached && { isUnreached }),
     ...(isShortfall && { isShortfall }),
+    ...(lacksData && { lacksData }),
   }));
 }
