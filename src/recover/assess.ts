@@ -20,6 +20,7 @@ import type { LoginChanges } from '../restore/logins/changes.ts';
 import { loginSourceOf } from '../restore/logins/check.ts';
 import type { Omission } from '../restore/loss/account/types.ts';
 import { raftLogLossOf } from '../restore/loss/restore.ts';
+import { hasAuthentication } from '../restore/prepare/old-tokens.ts';
 import { waitingKeysOf } from '../restore/prepare/lease-advice.ts';
 import type { PreparedRestore } from '../restore/prepare/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
@@ -253,6 +254,7 @@ function newRebuild(
   { revisions, planned, losesV2 }: Pick<Proposal, 'revisions' | 'planned'> & { readonly losesV2: boolean },
 ): Proposal['rebuild'] {
   const { content, acceptSuspect } = prepared.request;
+  const auth = hasAuthentication(prepared);
   return {
     named,
     source,
@@ -271,8 +273,8 @@ function newRebuild(
     acceptsNoAuth: options.acceptsNoAuth,
     etcdVersion: prepared.minor.minor,
     kubernetes: prepared.request.source.kubernetes === true,
-    auth: prepared.summary?.auth,
-    ...(prepared.summary?.auth === true && raftLogOf(revisions, prepared)),
+    auth,
+    ...(auth === true && raftLogOf(revisions, prepared)),
     sourceHosts: sourceHostsOf(prepared),
     controlPlane: planned?.controlPlane,
   };

@@ -6,6 +6,7 @@ import { hex } from '../../etcd/ids.ts';
 import { dataKey, manifestKey } from '../../format/object-keys.ts';
 import { type MemberSetup, setupFor } from '../../platform/platform.ts';
 import type { PlanInput, PlanSource, PlanStore } from '../plan/types.ts';
+import { hasAuthentication } from '../prepare/old-tokens.ts';
 import { newStagingDir } from '../build/paths.ts';
 import { savedDataIn } from '../plan/staging.ts';
 import type { Store } from '../../store/types.ts';
@@ -125,7 +126,7 @@ function planSource(options: RestoreOptions, prepared: PreparedRestore, { stores
 }
 
 /** Describes the source as a file, of which only the contents are known. */
-function describeSnapshot({ request, summary }: PreparedRestore, directory: string): PlanSource {
+function describeSnapshot({ request, summary, logins }: PreparedRestore, directory: string): PlanSource {
   const { name, databaseBytes, kubernetes, encrypted } = request.source;
   const head = summary?.head;
   return {
@@ -140,7 +141,7 @@ function describeSnapshot({ request, summary }: PreparedRestore, directory: stri
     storedBytes: undefined,
     etcdVersion: undefined,
     kubernetes,
-    auth: summary?.auth,
+    auth: hasAuthentication({ logins, summary }),
     suspect: undefined,
     alarms: [...new Set(head?.alarms.map(({ type }) => type))],
     encrypted,

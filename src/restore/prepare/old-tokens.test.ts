@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
 import { hex } from '../../etcd/ids.ts';
 import { newCluster, parseInitialCluster } from '../build/identity.ts';
+import type { SnapshotSummary } from '../build/snapshot-source.ts';
 import type { KnownRevision } from './bump.ts';
-import { type PlannedBuild, rejectsOldTokens } from './old-tokens.ts';
+import { hasAuthentication, type PlannedBuild, rejectsOldTokens } from './old-tokens.ts';
 
 const ONE = newCluster(parseInitialCluster('m1=http://a:2380'), 'token');
 const TWO = newCluster(parseInitialCluster('m1=http://a:2380,m2=http://b:2380'), 'token');
@@ -27,4 +28,15 @@ test.each<[string, Partial<PlannedBuild>, KnownRevision[]]>([
   ['if the log of an earlier restore has started at the same index', {}, bumpedIn('a')],
 ])('clients with a password need a restart %s', (_, changes, known) => {
   expect(rejectsOldTokens({ ...BUILD, ...changes }, known)).toBe(false);
+});
+
+test.each([
+  ['an `auth enable` that is only in the WAL', false, true, true],
+  ['an `auth disable` that is only in the WAL', true, false, false],
+  ['a database whose users cannot be read', true, undefined, true],
+  ['data that cannot be read', undefined, undefined, undefined],
+])('the authentication of the restored data follows from %s', (_, auth, isEnabled, expected) => {
+  const summary = auth === undefined ? undefined : ({ auth } as SnapshotSummary);
+  const logins = isEnabled === undefined ? undefined : { isEnabled, revision: 1, users: [], roles: [] };
+  expect(hasAuthentication({ summary, logins })).toBe(expected);
 });

@@ -5,6 +5,7 @@ import { maxOf } from '../../util/values.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
 import type { BuildRequest } from '../build/types.ts';
 import { highestOf, type KnownRevision } from './bump.ts';
+import type { PreparedRestore } from './types.ts';
 
 export interface PlannedBuild extends Pick<BuildRequest, 'cluster'> {
   readonly bump: BuildRequest['content']['bump'];
@@ -13,6 +14,14 @@ export interface PlannedBuild extends Pick<BuildRequest, 'cluster'> {
   /** Undefined if that is unknown. */
   readonly auth: boolean | undefined;
   readonly isTokenGiven: boolean;
+}
+
+/**
+ * Whether the restored data has authentication. The database of a member may lack an `auth enable` that its WAL has.
+ * @returns undefined if that is unknown
+ */
+export function hasAuthentication({ logins, summary }: Pick<PreparedRestore, 'logins' | 'summary'>): boolean | undefined {
+  return logins?.isEnabled ?? summary?.auth;
 }
 
 /** Whether the new cluster rejects every old login token at once, so that its client logs in again. */

@@ -17,7 +17,7 @@ import { checkDraft, type CheckedDraft } from './checks.ts';
 import { chooseMembers } from './choose-members.ts';
 import { draftRestore, identityOf, type RestoreChoices, type RestoreDraft } from './draft.ts';
 import { searchLeases } from './leases.ts';
-import { type PlannedBuild, rejectsOldTokens } from './old-tokens.ts';
+import { hasAuthentication, type PlannedBuild, rejectsOldTokens } from './old-tokens.ts';
 import { type OpenedSource, openSource } from './open-source.ts';
 import { isPlan } from './purpose.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
@@ -189,7 +189,7 @@ function plannedBuildOf({ options, opened, request }: RestoreDraft): PlannedBuil
     cluster: request.cluster,
     bump: request.content.bump,
     revision: revisionReached({ ...opened, request }),
-    auth: opened.summary?.auth,
+    auth: hasAuthentication(opened),
     isTokenGiven: options.token !== undefined && options.isTokenGenerated !== true,
   };
 }
