@@ -1,17 +1,18 @@
-/** Finds what a rebuild does to logins, before its first run and before a resume. Changes nothing. */
+/** Finds what a rebuild, its resume or an undo does to logins. Changes nothing. */
 import type { DataPaths } from '../data-dir/data-dir.ts';
+import { refused } from '../errors.ts';
 import type { DiskLogins } from '../mvcc/login-types.ts';
 import { readAttempts } from '../platform/attempts/read.ts';
 import { openFileSource } from '../restore/build/snapshot-source.ts';
 import { readDiskLogins } from '../restore/from-member/logins.ts';
-import type { LoginChanges } from '../restore/logins/changes.ts';
-import { checkLogins, findNoAuthRefusal, type LoginSource } from '../restore/logins/check.ts';
+import { AUTHENTICATION_TEXT, type LoginChanges } from '../restore/logins/changes.ts';
+import { ACCEPT_NO_AUTH, checkLogins, findNoAuthRefusal, type LoginSource } from '../restore/logins/check.ts';
 import { readBackupSummary } from '../restore/logins/stored.ts';
 import type { RecoverContext } from './context.ts';
 import type { OldCluster } from './decide/types.ts';
 import { locateOldData, type MovedData } from './host/old-data.ts';
 import type { LocalMember } from './host/types.ts';
-import type { Rebuild } from './journal.ts';
+import type { Rebuild, SavedJournal } from './journal.ts';
 import type { AddressProbe } from './old-cluster.ts';
 
 export interface LoginScope {
@@ -96,4 +97,32 @@ async function readConfirmedSource(run: Unfinished, isBuilt: boolean, context: R
   await file?.close();
   signal.throwIfAborted();
   return { ...common, logins: file?.summary.logins };
+}
+
+interface UndoneLogins {
+  /** The disks as they are now. */
+  readonly present: readonly DiskLogins[];
+  /** Whether each old disk that returns has authentication. Undefined if it cannot be read. */
+  readonly oldAuth: readonly (boolean | undefined)[];
+}
+
+/**
+ * One old disk with authentication is enough, because the others catch up with it.
+ * @returns warnings
+ * @throws WardenError `refused` if the undo would turn authentication off, and the operator has not accepted that
+ */
+export function checkUndoLogins(
+  { state, successor }: Pick<SavedJournal, 'state' | 'successor'>,
+  { present, oldAuth }: UndoneLogins,
+  acceptsNoAuth: boolean | undefined,
+): string[] {
+  const guarded = present.find(({ clusterId, logins }) => clusterId === successor && logins.isEnabled);
+  const isOldDataOpen = oldAuth.includes(false) && !oldAuth.includes(true);
+  if (guarded === undefined || !isOldDataOpen) return [];
+  // An undo that has begun must be able to end.
+  if (acceptsNoAuth === true || state === 'undoing') return AUTHENTICATION_TEXT['turned-off'];
+  throw refused(
+    `${guarded.name} has authentication, and the old data has none. After the undo, every client could read and write`,
+    `to undo anyway, ${ACCEPT_NO_AUTH}`,
+  );
 }

@@ -22,7 +22,7 @@ import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
 import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
 import { type PreparedJoin, prepareJoin } from '../../recover/run/join.ts';
 import { prepareRepair } from '../../recover/run/perform.ts';
-import { prepareUndo, readBumpConsent, readWaysFurtherBack } from '../../recover/run/undo.ts';
+import { checkOldLogins, prepareUndo, readBumpConsent, readWaysFurtherBack } from '../../recover/run/undo.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
 import { lineOf } from '../../step.ts';
 import { memberText } from '../../util/names.ts';
@@ -308,6 +308,7 @@ export async function undo(call: Call, decision: UndoDecision, given: Command): 
   const built = journal.mode === 'rebuild' ? journal : undefined;
   const prepared = await prepareUndo(call, decision, journal, given);
   const { written, loss, steps } = prepared;
+  const loginWarnings = await checkOldLogins(journal, invocation.options.acceptNoAuth, call.context.signal);
   const consent = await readBumpConsent(journal, decision, invocation.options);
   const quorumWarning = `stopping ${memberText(member.name)} ENDS THE QUORUM of cluster ${journal.successor}, which then accepts no writes`;
   const screen: Screen = {
@@ -315,7 +316,7 @@ export async function undo(call: Call, decision: UndoDecision, given: Command): 
     headline: `Undo the ${built === undefined ? 'join' : 'recovery'} of ${memberText(member.name)} that started at ${journal.stamp}.`,
     facts: [],
     loss,
-    warnings: [...(endsQuorum ? [quorumWarning] : []), ...consent.warnings, ...staleLeaderWarningsOf(built)],
+    warnings: [...(endsQuorum ? [quorumWarning] : []), ...loginWarnings, ...consent.warnings, ...staleLeaderWarningsOf(built)],
     steps,
     json: { endsQuorum, written: written === undefined ? null : { revisions: String(written.revisions), keys: written.keys ?? null } },
   };

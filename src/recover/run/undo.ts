@@ -1,6 +1,7 @@
 /** Prepares and runs `recover --undo` on this host. */
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { readAttempts } from '../../platform/attempts/read.ts';
+import { readDiskLogins } from '../../restore/from-member/logins.ts';
 import { accountOf } from '../../restore/loss/account/account.ts';
 import type { LossAccount, OtherHistory } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
@@ -12,6 +13,7 @@ import { locationOf, othersOf } from '../decide/members.ts';
 import { mayBeInUse } from '../decide/progress.ts';
 import type { Command, UndoDecision } from '../decide/types.ts';
 import { recoverFromCommandOf, waysFurtherBack } from '../next-steps.ts';
+import { checkUndoLogins } from '../logins.ts';
 import { readStoredHistories, readUnexpectedData } from '../loss.ts';
 import { locateOldData, locateUndoneData } from '../host/old-data.ts';
 import type { RebuildJournal, SavedJournal } from '../journal.ts';
@@ -54,6 +56,17 @@ export async function readBumpConsent(journal: SavedJournal, { revertsBump }: Un
   // Without old data, the host of the recovery starts nothing that a client could watch.
   const reversal = journal.mode === 'join' ? revertsBump : undefined;
   return bumpConsentOf(reversal, 'recover with --from-data-dir on a host that has the old data', flags);
+}
+
+/**
+ * @returns warnings
+ * @throws WardenError `refused` if the old data of this host would turn authentication off unasked
+ */
+export async function checkOldLogins(journal: SavedJournal, acceptsNoAuth: boolean | undefined, signal: AbortSignal): Promise<string[]> {
+  const oldData = mayBeInUse(journal) && journal.keepsData !== true ? await locateOldData(journal) : undefined;
+  if (oldData === undefined) return [];
+  const [present, old] = await Promise.all([readDiskLogins(journal.member, signal), readDiskLogins(oldData, signal)]);
+  return checkUndoLogins(journal, { present: present === undefined ? [] : [present], oldAuth: [old?.logins.isEnabled] }, acceptsNoAuth);
 }
 
 /** Returns the sentences that lead from the present data to that of earlier attempts. */

@@ -9,6 +9,7 @@ import type { LossAccount } from '../../restore/loss/account/types.ts';
 import { isOnReadableDisk } from '../decide/pods/loss.ts';
 import { rebuildOrder, RELEASE_ORDER, reopened, undoOrder } from '../decide/pods/progress.ts';
 import type { SetChange, SetRebuild, SetRelease, SetResume, SetUndo } from '../decide/pods/types.ts';
+import { checkUndoLogins } from '../logins.ts';
 import { needsNewPvc } from '../decide/pods/volumes.ts';
 import { isUnfinished } from '../decide/progress.ts';
 import { runSteps, stepsOf } from '../run/runner.ts';
@@ -62,8 +63,18 @@ export async function prepareUndo(session: Session, plan: SetUndo | SetRelease, 
   const steps: PodStep[] =
     plan.action === 'undo' ? stepsOf(undoOrder(session.shape, last), work, journal.done) : stepsOf(RELEASE_ORDER, work, []);
   const touched = plan.touched.map(({ name }) => podNamed(name, pods));
+  const loginWarnings = plan.action === 'undo' ? checkOldLogins(session, plan, pods) : [];
   await checkNewPvcs(session, touched);
-  return { plan, run, journal, steps, warnings: await checkStop(session, plan) };
+  return { plan, run, journal, steps, warnings: [...loginWarnings, ...(await checkStop(session, plan))] };
+}
+
+/** The stop of the pods has recorded which volumes had authentication. */
+function checkOldLogins(session: Session, { touched, cleaned }: SetUndo, pods: readonly ExaminedPod[]): string[] {
+  const journal = journalOf(session);
+  if (journal.mayHaveServed !== true) return [];
+  const returning = touched.filter(({ name }) => !cleaned.some((pod) => pod.name === name));
+  const oldAuth = returning.map(({ name }) => journal.before?.[name]?.hasAuth);
+  return checkUndoLogins(journal, { present: loginsOn(pods), oldAuth }, session.command.acceptsNoAuth);
 }
 
 /** @throws WardenError that says whether the pods are stopped, and how to go on */

@@ -144,7 +144,7 @@ export const TASKS = {
     const memberIds = directory?.summary.members.map(({ id }) => hex(id)) ?? [];
     const logins = await readDiskLogins(member, signal);
     const volume: Volume = { kind: 'data', disk, fingerprints: fingerprints ?? [], memberIds, logins, objection };
-    return { volume, moved, before: { ...before, history: historyMarkOf(volume) } };
+    return { volume, moved, before: { ...before, history: historyMarkOf(volume), hasAuth: logins?.logins.isEnabled } };
   },
 
   /** Whether the API server keeps this StatefulSet in the etcd that it runs. */

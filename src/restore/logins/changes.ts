@@ -112,7 +112,7 @@ function permissionsText({ name, permissions }: Role): string {
   return [...new Set(texts)].toSorted().join();
 }
 
-const AUTHENTICATION_TEXT = {
+export const AUTHENTICATION_TEXT = {
   'turned-off': [
     // The raft log of such data starts at 1, so old tokens hang as soon as etcd checks them again.
     'AUTHENTICATION IS TURNED OFF: every client can read and write, until you add the users and run `etcdctl auth enable`. Then restart each client that logs in with a password, Patroni too',

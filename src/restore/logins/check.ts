@@ -12,6 +12,8 @@ import { type LoginChanges, loginChangesOf, type LoginCopy } from './changes.ts'
 import type { RunningMembers } from './running.ts';
 import { findNewestWithAuth, readBackupSummary } from './stored.ts';
 
+export const ACCEPT_NO_AUTH = 'add --accept-no-auth. Then add the users and run `etcdctl auth enable`, before clients can reach etcd';
+
 export interface LoginSource {
   readonly name: string;
   /** Undefined if they cannot be read. */
@@ -100,17 +102,16 @@ export async function findNoAuthRefusal(
   context: JobContext,
 ): Promise<WardenError | undefined> {
   if (unprotects === undefined) return undefined;
-  const accept = 'add --accept-no-auth. Then add the users and run `etcdctl auth enable`, before clients can reach etcd';
   if (source.logins === undefined)
     return refused(
       `${unprotects} has authentication, and the users of ${source.name} cannot be read, so the restore might turn it off`,
-      `run the command again, or choose another source. To go on anyway, ${accept}`,
+      `run the command again, or choose another source. To go on anyway, ${ACCEPT_NO_AUTH}`,
     );
   const changeLog = source.hasChangeLog ? ' The change log records only keys, so it does not turn authentication on.' : '';
   const backup = await findNewestWithAuth(inputs, context);
   const instead = backup && `the newest backup with authentication is ${backup.id} (${backup.manifest.time}): name it as the source. `;
   return refused(
     `${unprotects} has authentication, and ${source.name} has none.${changeLog} Every client could read and write`,
-    `${instead ?? ''}${instead === undefined ? 'to' : 'To'} restore this data anyway, ${accept}`,
+    `${instead ?? ''}${instead === undefined ? 'to' : 'To'} restore this data anyway, ${ACCEPT_NO_AUTH}`,
   );
 }

@@ -52,6 +52,8 @@ export interface VolumeBefore {
   readonly clusterId?: string | undefined;
   /** Undefined if its records cannot be read. Older journals lack it. */
   readonly history?: HistoryMark | undefined;
+  /** Undefined if its logins cannot be read. Older journals lack it. */
+  readonly hasAuth?: boolean | undefined;
   readonly movedBefore: readonly string[];
 }
 
