@@ -606,6 +606,15 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: the active daemon takes no scheduled backups'
           description: The active daemon takes no scheduled backups. It has `--no-backups`, or its backup schedule is off. A standby neither takes backups nor displaces the active daemon.
           runbook: docs/reference/findings.md#backups-stopped
+      - alert: EtcdDoctorRetentionDiffers
+        expr: max by (cluster) (etcd_warden_finding{code="retention-differs"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: the daemons have different retention rules'
+          description: The daemons have different retention rules. Only the active daemon prunes, so it may remove backups that a standby would keep, and a takeover changes what is kept. A difference of less than 15 minutes counts as a rollout.
+          runbook: docs/reference/findings.md#retention-differs
       - alert: EtcdDoctorEndpointSilent
         expr: max by (cluster) (etcd_warden_finding{code="endpoint-silent"}) == 1
         for: 5m
@@ -993,6 +1002,15 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: backups are in plain text, although earlier ones were encrypted'
           description: Backups are in plain text, although earlier ones were encrypted. Anyone who can read the store can read all data in them, including Secrets.
           runbook: docs/reference/findings.md#encryption-stopped
+      - alert: EtcdDoctorBackupsUnreadable
+        expr: max by (cluster) (etcd_warden_finding{code="backups-unreadable"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: the age identity of this host cannot decrypt older backups'
+          description: The age identity of this host cannot decrypt older backups. They are intact, but unless their identity exists elsewhere, nobody can restore them.
+          runbook: docs/reference/findings.md#backups-unreadable
       - alert: EtcdDoctorSigningStopped
         expr: max by (cluster) (etcd_warden_finding{code="signing-stopped"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
