@@ -3,8 +3,14 @@
  * settings share one ID. A key that has not changed since the backup must be equal in both. The check therefore
  * compares a few keys, starting with the identity key, which etcd-warden writes once with a random value.
  */
+import type { Backup } from '../catalog/types.ts';
+import { observedClusterOf } from '../changes/observed-cluster.ts';
+import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
+import { hex } from '../etcd/ids.ts';
 import { keyText, type KeysClient, type LiveKey } from '../etcd/kv/keys-client.ts';
+import { ownKey } from '../etcd/kv/own-keys.ts';
+import type { ClusterView } from '../etcd/types.ts';
 import { type HistoryComparison, SAME_HISTORY, unknownBecause } from '../format/history-comparison.ts';
 import { displayKey } from './display/text.ts';
 import { changeAt } from './revisions.ts';
@@ -29,6 +35,26 @@ export interface SameEtcdRequest {
 const KEYS_READ = 48;
 /** In an object store, each value costs one request. */
 const VALUES_COMPARED = 4;
+
+export function hasClusterId({ manifest }: Backup, view: ClusterView): boolean {
+  return manifest.clusterId === hex(view.clusterId);
+}
+
+/** Skips the comparison if the cluster IDs differ, which is already conclusive. */
+export async function checkSameHistory(
+  live: KeysClient,
+  { keyPrefix }: ClusterConfig,
+  view: ClusterView,
+  { backup, directory }: { readonly backup: Backup | undefined; readonly directory: KeyDirectory },
+  signal: AbortSignal,
+): Promise<SameEtcd> {
+  if (backup === undefined || !hasClusterId(backup, view))
+    return unknownBecause('not-compared', 'the snapshot does not have the ID of this cluster');
+  const revision = BigInt(backup.manifest.revision);
+  const { revision: reached } = observedClusterOf(view);
+  if (reached < revision) return { kind: 'other', reason: `the cluster is at revision ${reached}, the backup at ${revision}` };
+  return checkSameEtcd({ directory, revision, live, identity: Buffer.from(ownKey(keyPrefix, 'identity')), signal });
+}
 
 export async function checkSameEtcd(request: SameEtcdRequest): Promise<SameEtcd> {
   const bySample = await compareKeys(request, KEYS_READ).catch(undefinedIfDenied);

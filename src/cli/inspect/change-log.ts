@@ -7,6 +7,7 @@ import { clusterText } from '../../util/names.ts';
 import { parseDuration } from '../../util/units.ts';
 import { usageError, WardenError } from '../../errors.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
+import { resolveRanges, type Target } from '../../inspect/objects/locate.ts';
 import { isInRange, prefixRange } from '../../inspect/range.ts';
 import { findApiServers } from '../../inspect/objects/registry.ts';
 import { Registries } from '../../inspect/writers/origin.ts';
@@ -16,7 +17,7 @@ import { printNote } from '../output/terminal.ts';
 import { storesNamed, withCatalog, withChangeStores } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import type { ChangesInvocation } from './flags.ts';
-import { namesBuiltInKind, resolveRanges, type Target } from './objects.ts';
+import { namesBuiltInKind } from './objects.ts';
 import { type InspectedSnapshot, keyJson, type Sources, withSnapshot } from './shared.ts';
 
 export interface ChangeLogSelection {

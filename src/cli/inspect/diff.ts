@@ -22,6 +22,7 @@ import { displayKey, safeLine } from '../../inspect/display/text.ts';
 import type { ChangedField } from '../../inspect/objects/reader.ts';
 import type { Json } from '../../kubernetes/types.ts';
 import { comparedLiveSide, liveSide } from '../../inspect/live.ts';
+import { resolveRanges, type Target } from '../../inspect/objects/locate.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
 import { unifiedLines } from '../../inspect/unified-diff.ts';
@@ -32,7 +33,7 @@ import { chosenCluster, clusterSettings } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { DiffInvocation } from './flags.ts';
 import { withRecoveryPoint } from './recovery-point.ts';
-import { resolveRanges, type Target, targetOf } from './objects.ts';
+import { targetOf } from './objects.ts';
 import {
   keyJson,
   leaseJson,

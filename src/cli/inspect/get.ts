@@ -7,6 +7,7 @@ import { displayKey, isHarmless } from '../../inspect/display/text.ts';
 import { isSecret, showValue } from '../../inspect/display/value.ts';
 import { liveSide } from '../../inspect/live.ts';
 import { Instructions } from '../../inspect/objects/apply.ts';
+import { isNamespace, locate, type Located, missingObjectError, type Target } from '../../inspect/objects/locate.ts';
 import { onlyKey } from '../../inspect/range.ts';
 import { chooseRevision, liveAt } from '../../inspect/revisions.ts';
 import type { KeyEntry } from '../../inspect/types.ts';
@@ -31,7 +32,7 @@ import {
   undeleteHint,
   unsignedCommand,
 } from './get-command.ts';
-import { isNamespace, locate, type Located, missingObjectError, selectionFlags, type Target, targetOf } from './objects.ts';
+import { selectionFlags, targetOf } from './objects.ts';
 import { inspect } from './recovery-point.ts';
 import {
   type InspectedSnapshot,

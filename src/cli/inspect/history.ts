@@ -9,6 +9,7 @@ import type { RevisionMark } from '../../format/types.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
+import { locateOne, missingObjectError } from '../../inspect/objects/locate.ts';
 import { bracketText, type HistoryLine, type KnownChanges, mergeHistory, revisionMarkOf } from '../../inspect/revisions.ts';
 import type { KeyRevision } from '../../inspect/types.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
@@ -18,7 +19,7 @@ import type { CommandResult } from '../command.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import type { HistoryInvocation } from './flags.ts';
-import { locateOne, missingObjectError, targetOf } from './objects.ts';
+import { targetOf } from './objects.ts';
 import { inspect } from './recovery-point.ts';
 import { type InspectedSnapshot, keyJson, leaseJson, notFound, snapshotJson, type Sources, withSnapshot } from './shared.ts';
 

@@ -2,6 +2,7 @@ import { count, plural } from '../../util/words.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
+import { resolveRanges } from '../../inspect/objects/locate.ts';
 import { chooseRevision, liveAt } from '../../inspect/revisions.ts';
 import { type PrefixSize, summarize } from '../../inspect/summary.ts';
 import type { KeyEntry, KeyRange, KeyRevision } from '../../inspect/types.ts';
@@ -11,7 +12,7 @@ import { printNote } from '../output/terminal.ts';
 import { revisionOption, type CommandResult } from '../command.ts';
 import type { KeysInvocation } from './flags.ts';
 import { inspect } from './recovery-point.ts';
-import { resolveRanges, targetOf } from './objects.ts';
+import { targetOf } from './objects.ts';
 import { keyJson, leaseJson, requireSummary, snapshotJson, summaryOptions, type InspectedSnapshot } from './shared.ts';
 
 interface KeyQuery {

@@ -9,6 +9,7 @@ import { LiveRange } from '../../etcd/kv/live-range.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { liveSide } from '../../inspect/live.ts';
+import { resolveRanges, type Target } from '../../inspect/objects/locate.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { type LiveKeyRow, tallyLiveKeys } from '../../inspect/writers/live-key-tally.ts';
@@ -17,7 +18,7 @@ import type { Column } from '../output/table.ts';
 import { labelled } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
-import { namesBuiltInKind, resolveRanges, type Target } from './objects.ts';
+import { namesBuiltInKind } from './objects.ts';
 import { writersResult } from './origins.ts';
 import { keyJson, type SummaryOptions } from './shared.ts';
 

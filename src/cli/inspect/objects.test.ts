@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import { configMapValue } from '../../../test/support/kubernetes/kubernetes.ts';
 import type { DiffSide, SideKey } from '../../inspect/diff.ts';
+import { locate, resolveRanges } from '../../inspect/objects/locate.ts';
 import { isInRange } from '../../inspect/range.ts';
 import type { Invocation } from '../command.ts';
-import { locate, resolveRanges, targetOf } from './objects.ts';
+import { targetOf } from './objects.ts';
 
 const { signal } = new AbortController();
 const [A, B] = ['/tenant-a/configmaps/shop/x', '/tenant-b/configmaps/shop/x'];

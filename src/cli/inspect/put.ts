@@ -1,6 +1,5 @@
 /** Writes keys to the running cluster, for `get --put`, `get --put-prefix` and `undelete`. */
 import type { Backup } from '../../catalog/types.ts';
-import { observedClusterOf } from '../../changes/observed-cluster.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
@@ -8,9 +7,8 @@ import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { hex } from '../../etcd/ids.ts';
 import { KeysClient } from '../../etcd/kv/keys-client.ts';
 import { LiveRange } from '../../etcd/kv/live-range.ts';
-import { ownKey, ownKeys } from '../../etcd/kv/own-keys.ts';
+import { ownKeys } from '../../etcd/kv/own-keys.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { unknownBecause } from '../../format/history-comparison.ts';
 import { type DiffSide, snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
@@ -21,7 +19,7 @@ import { executePut } from '../../inspect/put/execute.ts';
 import { clusterProblem, historyProblem, keysProblem, UNREADABLE_CONSEQUENCE, warningsOf } from '../../inspect/put/gate.ts';
 import { ObjectReview } from '../../inspect/put/object-review.ts';
 import { planPut, type PlanRequest, type PutPlan } from '../../inspect/put/plan.ts';
-import { checkSameEtcd, type SameEtcd } from '../../inspect/same-etcd.ts';
+import { checkSameHistory, type SameEtcd } from '../../inspect/same-etcd.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { pushAll } from '../../util/values.ts';
@@ -88,7 +86,8 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
   const client = new KeysClient(access);
   const liveRange = new LiveRange(access);
   try {
-    const same = task.known?.same ?? (await checkSameHistory(client, cluster, view, task, signal));
+    const same =
+      task.known?.same ?? (await checkSameHistory(client, cluster, view, { backup: snapshot.backup, directory: task.directory }, signal));
     check(historyProblem(same, snapshot, permissions));
     let review: ObjectReview | undefined;
     const plan = await buildPlan(client, invocation, task, {
@@ -166,23 +165,6 @@ function leaseAdviceOf(invocation: GetInvocation, { commandWith }: PutTask, { sk
   const them = plural(keys, 'it', 'them');
   const reattach = invocation.options.withLease === true ? '' : ` To use the old lease, if it still exists: ${withFlag('--with-lease')}.`;
   return `${count(keys, 'key')} had a lease, and would never expire without it. The owner of a lock or a registration creates it again.${reattach} To write ${them} without a lease: ${withFlag('--without-lease')}`;
-}
-
-/** Skips the comparison if the cluster IDs differ, which is already conclusive. */
-export async function checkSameHistory(
-  live: KeysClient,
-  { keyPrefix }: ClusterConfig,
-  view: ClusterView,
-  { snapshot, directory }: Pick<PutTask, 'snapshot' | 'directory'>,
-  signal: AbortSignal,
-): Promise<SameEtcd> {
-  const manifest = snapshot.backup?.manifest;
-  if (manifest?.clusterId !== hex(view.clusterId))
-    return unknownBecause('not-compared', 'the snapshot does not have the ID of this cluster');
-  const revision = BigInt(manifest.revision);
-  const { revision: reached } = observedClusterOf(view);
-  if (reached < revision) return { kind: 'other', reason: `the cluster is at revision ${reached}, the backup at ${revision}` };
-  return checkSameEtcd({ directory, revision, live, identity: Buffer.from(ownKey(keyPrefix, 'identity')), signal });
 }
 
 async function buildPlan(

@@ -1,16 +1,15 @@
 /** Words what may be wrong with an undeletion. An operator decides at the prompt, and --yes refuses. */
-import type { DeletedKey } from '../../../inspect/before-deletion/deleted-keys.ts';
 import type { DeletionGroup } from '../../../inspect/before-deletion/deletion-groups.ts';
-import type { Past } from '../../../inspect/before-deletion/past.ts';
-import type { UndoneDeletion } from '../../../inspect/before-deletion/undone-deletion.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
+import type { Doubt, Staleness } from '../../../inspect/undelete/doubts.ts';
 import { formatDurationShort } from '../../../util/units.ts';
 import { count } from '../../../util/words.ts';
-import type { UndeleteInvocation } from '../flags.ts';
+import type { GetInvocation, UndeleteInvocation } from '../flags.ts';
+import { getCommand } from '../get-command.ts';
 import { commandFor } from './request.ts';
-import type { FoundDeletions } from './search.ts';
+import { otherNameText, unreadParts } from './unread.ts';
 
-export interface Doubt {
+export interface DoubtText {
   readonly message: string;
   /** The way on for a script. */
   readonly hint: string;
@@ -18,75 +17,44 @@ export interface Doubt {
   readonly question: string;
 }
 
-interface DoubtInputs {
-  readonly found: FoundDeletions;
-  readonly deletion: DeletionGroup;
-  readonly sinceMs: number | undefined;
-  readonly undone?: UndoneDeletion | undefined;
-  /** Names a newer backup under another cluster name, with its command. */
-  readonly elsewhere?: string | undefined;
-  /** Returns the `get` that writes the stale values. */
-  readonly staleCommand: () => string;
+/** @param put the `get` that writes the same values */
+export function doubtText(invocation: UndeleteInvocation, doubt: Doubt, deletion: DeletionGroup, put: GetInvocation): DoubtText {
+  const revisions = `${deletion.first}-${deletion.last}`;
+  switch (doubt.kind) {
+    case 'rerun':
+      return {
+        message: `the newer deletion at revision ${doubt.undone.revision} is already undone: ${displayKey(doubt.undone.key)} is back with its value`,
+        hint: `To undo the deletion before it too: \`${commandFor(invocation, revisions)}\``,
+        question: 'of an earlier deletion',
+      };
+    case 'stale':
+      return {
+        message: staleText(invocation, count(doubt.values, 'value'), doubt.oldest),
+        hint: `To write that data anyway: \`${getCommand(put, {})}\``,
+        question: `from data that is ${ageText(invocation, doubt.oldest)}`,
+      };
+    case 'other-name':
+      return {
+        message: `there may be a newer deletion: ${otherNameText(invocation, doubt.otherName)}`,
+        hint: `To undo the older one: \`${commandFor(invocation, revisions)}\``,
+        question: 'although a newer backup was not searched',
+      };
+    case 'before-since':
+      return beforeSinceText(invocation, deletion);
+  }
 }
 
-export function findDoubts(invocation: UndeleteInvocation, inputs: DoubtInputs): Doubt[] {
-  const doubts = [rerunDoubt, staleDoubt, otherNameDoubt, sinceDoubt].map((find) => find(invocation, inputs));
-  return doubts.filter((doubt) => doubt !== undefined);
+/** @param what such as `2 values` */
+export function staleText(invocation: UndeleteInvocation, what: string, staleness: Staleness): string {
+  const stale = `${what} may be stale: the data is ${ageText(invocation, staleness)}, and no source has the writes between revision ${staleness.revision} and the deletion`;
+  return [stale, ...unreadParts(invocation, staleness.unread)].join('; ');
 }
 
-function rerunDoubt(invocation: UndeleteInvocation, { undone, deletion }: DoubtInputs): Doubt | undefined {
-  if (undone === undefined) return undefined;
-  return {
-    message: `the newer deletion at revision ${undone.revision} is already undone: ${displayKey(undone.key)} is back with its value`,
-    hint: `To undo the deletion before it too: \`${commandFor(invocation, `${deletion.first}-${deletion.last}`)}\``,
-    question: 'of an earlier deletion',
-  };
+function ageText({ context }: UndeleteInvocation, { seenMs }: Staleness): string {
+  return seenMs === undefined ? 'of unknown age' : `${formatDurationShort(Math.max(0, context.now().getTime() - seenMs))} old`;
 }
 
-function staleDoubt({ context }: UndeleteInvocation, { found, staleCommand }: DoubtInputs): Doubt | undefined {
-  const stale = found.keys.filter(({ isExact }) => !isExact);
-  if (stale.length === 0) return undefined;
-  const oldest = stale.reduce((a, b) => (b.intactUntil < a.intactUntil ? b : a));
-  const age = ageText(lastSeenOf(oldest, found.past), context.now());
-  const unread = found.unread.map((part) => `; ${part}`).join('');
-  return {
-    message: `${count(stale.length, 'value')} may be stale: the data is ${age}, and no source has the writes between revision ${oldest.intactUntil} and the deletion${unread}`,
-    hint: `To write that data anyway: \`${staleCommand()}\``,
-    question: `from data that is ${age}`,
-  };
-}
-
-/** A gap after the deletion is usually only a warning, because nothing could fill it. */
-function otherNameDoubt(invocation: UndeleteInvocation, { elsewhere, found, deletion }: DoubtInputs): Doubt | undefined {
-  const mayMissNewer = found.from === undefined && found.gaps.some(({ first }) => first > deletion.last);
-  if (elsewhere === undefined || !mayMissNewer) return undefined;
-  return {
-    message: `there may be a newer deletion: ${elsewhere}`,
-    hint: `To undo the older one: \`${commandFor(invocation, `${deletion.first}-${deletion.last}`)}\``,
-    question: 'although a newer backup was not searched',
-  };
-}
-
-function lastSeenOf({ source, intactUntil }: DeletedKey, past: Past): number | undefined {
-  const isEndOfBackup = source.kind === 'backup' && String(intactUntil) === source.backup.manifest.revision;
-  return isEndOfBackup ? source.backup.asOfMs : lastSeenAt(intactUntil, past);
-}
-
-/** Returns the last time at which the cluster is known to have had no later revision. */
-export function lastSeenAt(revision: bigint, past: Past): number | undefined {
-  const { after } = past.timeOf({ intact: { first: revision, last: revision }, by: revision + 1n });
-  return after === undefined ? undefined : Date.parse(after);
-}
-
-export function ageText(seenMs: number | undefined, now: Date): string {
-  return seenMs === undefined ? 'of unknown age' : `${formatDurationShort(Math.max(0, now.getTime() - seenMs))} old`;
-}
-
-/** etcd records no times, so only the change log places a deletion exactly. */
-export function sinceDoubt(invocation: UndeleteInvocation, inputs: Omit<DoubtInputs, 'staleCommand'>): Doubt | undefined {
-  const { found, deletion, sinceMs } = inputs;
-  if (sinceMs === undefined || found.past.isRecorded(deletion.first)) return undefined;
-  if ((lastSeenAt(deletion.first - 1n, found.past) ?? -Infinity) >= sinceMs) return undefined;
+export function beforeSinceText(invocation: UndeleteInvocation, deletion: DeletionGroup): DoubtText {
   return {
     message: `the deletion at revision ${deletion.first} may be older than --since: etcd records no times, and the change log does not have it`,
     hint: `Check the revisions with --dry-run, and name the first one, as in \`${commandFor(invocation, String(deletion.first))}\``,

@@ -7,28 +7,30 @@ import { SAME_HISTORY } from '../../../format/history-comparison.ts';
 import type { DeletionGroup } from '../../../inspect/before-deletion/deletion-groups.ts';
 import { KeySearch } from '../../../inspect/before-deletion/key-search.ts';
 import { readLastValues } from '../../../inspect/before-deletion/last-values.ts';
-import { findUndoneDeletion } from '../../../inspect/before-deletion/undone-deletion.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
 import { liveAt } from '../../../inspect/revisions.ts';
 import type { KeyDirectory } from '../../../inspect/types.ts';
+import { areKeysSettledInEtcd, findDeletions, type FoundDeletions, originOf } from '../../../inspect/undelete/deletions.ts';
+import { findDoubts } from '../../../inspect/undelete/doubts.ts';
+import type { RunningCluster } from '../../../inspect/undelete/running-cluster.ts';
+import type { Stored } from '../../../inspect/undelete/stored.ts';
 import { count, plural } from '../../../util/words.ts';
 import type { CommandResult } from '../../command.ts';
 import { repeatCommand } from '../../rerun.ts';
 import type { GetInvocation, UndeleteInvocation } from '../flags.ts';
-import { getCommand } from '../get-command.ts';
 import { putKeys } from '../put.ts';
 import { withRecoveryPoint } from '../recovery-point.ts';
 import { LIVE, rangeOf, type WrittenKeys } from '../shared.ts';
-import { type Doubt, findDoubts } from './doubts.ts';
+import { type DoubtText, doubtText } from './doubts.ts';
 import { asGet, commandFor, type UndeleteRequest } from './request.ts';
 import { existsResult, keysScreen, sourcesText } from './screen.ts';
-import { countsLeased, findDeletions, type FoundDeletions, nothingFoundError } from './search.ts';
-import { type RunningCluster, type Stored, withRunningCluster, withStored } from './sources.ts';
+import { withChosenCluster, withChosenStores } from './sources.ts';
+import { nothingFoundError, unreadParts } from './unread.ts';
 
 export async function undeleteKeys(invocation: UndeleteInvocation, request: UndeleteRequest, keys: WrittenKeys): Promise<CommandResult> {
   // The last state of a Kubernetes object can be older than its last value.
   const onlyKey = keys.prefix || invocation.options.kubernetes === true ? undefined : keys.key;
-  return withRunningCluster(invocation, { range: rangeOf(keys), onlyKey }, (running) => undeleteKeysIn(invocation, request, keys, running));
+  return withChosenCluster(invocation, { range: rangeOf(keys), onlyKey }, (running) => undeleteKeysIn(invocation, request, keys, running));
 }
 
 export async function undeleteKeysIn(
@@ -44,10 +46,10 @@ export async function undeleteKeysIn(
   const entry = isSingleKey ? await history.directory.find(keys.key, signal) : undefined;
   if (entry !== undefined && liveAt(entry, history.held.last) !== undefined) return existsResult(displayKey(keys.key), hex(view.clusterId));
   const search = await KeySearch.start(history, { ranges: [range], own: ownKeys(config.keyPrefix), last: request.last }, signal);
-  const filter = { from: request.from, includesLeased: countsLeased(invocation, isSingleKey) };
-  const isAdvisory = request.sinceMs === undefined && search.deleted.isSettled(filter);
-  return withStored(asPut(invocation, keys, 'latest'), { typed: invocation, running, range, isAdvisory }, async (stored) => {
-    const found = await findDeletions(invocation, { request, running, stored, search, isSingleKey });
+  const query = { selection: request, search, isSingleKey };
+  const isAdvisory = areKeysSettledInEtcd(query);
+  return withChosenStores(asPut(invocation, keys, 'latest'), { running, range, isAdvisory }, async (stored) => {
+    const found = await findDeletions(invocation.context, { ...query, running, stored });
     if (found.deletion === undefined) throw noKeysError(invocation, keys, found);
     return write(invocation, { request, keys, running, stored, found, deletion: found.deletion });
   });
@@ -69,18 +71,11 @@ interface Undeletion {
 async function write(invocation: UndeleteInvocation, undeletion: Undeletion): Promise<CommandResult> {
   const { options, context } = invocation;
   const { request, keys, running, stored, found, deletion } = undeletion;
-  const usesStores = found.keys.some(({ source }) => source.kind !== 'etcd');
-  const origin = usesStores && stored.kind !== 'none' ? stored : undefined;
+  const origin = originOf(found, stored);
   const put = equivalentGet(invocation, undeletion);
-  const choosesNewest = keys.prefix && found.from === undefined;
-  const undone = choosesNewest ? await findUndoneDeletion(running.history, rangeOf(keys), deletion.last, context.signal) : undefined;
-  const doubts = findDoubts(invocation, {
-    ...undeletion,
-    undone,
-    elsewhere: origin?.elsewhere,
-    sinceMs: request.sinceMs,
-    staleCommand: () => getCommand(put, {}),
-  });
+  const prefixRange = keys.prefix ? rangeOf(keys) : undefined;
+  const facts = await findDoubts(context, { running, stored, found, deletion, prefixRange, sinceMs: request.sinceMs });
+  const doubts = facts.map((doubt) => doubtText(invocation, doubt, deletion, put));
   const directory = await openValues(invocation, undeletion);
   try {
     const result = await putKeys(put, {
@@ -131,7 +126,7 @@ function openValues(invocation: UndeleteInvocation, { keys, running, stored, fou
   });
 }
 
-function refusalOf([doubt]: readonly Doubt[]): WardenError | undefined {
+function refusalOf([doubt]: readonly DoubtText[]): WardenError | undefined {
   return doubt && refused(doubt.message, `nothing was written. ${doubt.hint}`);
 }
 
@@ -148,5 +143,5 @@ function noKeysError(invocation: UndeleteInvocation, { key, prefix }: WrittenKey
     !prefix && `if it is a prefix: ${withFlag('--prefix')}`,
   ].filter((hint) => hint !== false);
   const what = prefix ? `key with the prefix ${displayKey(key)} that is still missing` : `key ${displayKey(key)}`;
-  return nothingFoundError(what, found, hints);
+  return nothingFoundError(what, found.until, unreadParts(invocation, found.unread), hints);
 }

@@ -1,20 +1,16 @@
 /** Parses the arguments of `undelete`, and builds the commands that it suggests. */
-import { compareReadings, periodOf } from '../../../catalog/find.ts';
 import { usageError } from '../../../errors.ts';
 import { isIdPrefix } from '../../../format/ids.ts';
-import type { Past } from '../../../inspect/before-deletion/past.ts';
+import type { Target } from '../../../inspect/objects/locate.ts';
+import type { DeletionSelection } from '../../../inspect/undelete/deletions.ts';
 import { command } from '../../../util/quote.ts';
 import { repeatCommand } from '../../rerun.ts';
 import { sinceOption } from '../change-log.ts';
 import type { GetInvocation, UndeleteInvocation } from '../flags.ts';
-import { type Target, targetOf } from '../objects.ts';
+import { targetOf } from '../objects.ts';
 
-export interface UndeleteRequest {
+export interface UndeleteRequest extends DeletionSelection {
   readonly target: Target;
-  /** The range of --revision. */
-  readonly from: bigint | undefined;
-  readonly last: bigint | undefined;
-  readonly sinceMs: number | undefined;
 }
 
 /** @throws WardenError `usage` */
@@ -36,7 +32,8 @@ export function requestOf(invocation: UndeleteInvocation): UndeleteRequest {
   const target = targetOf(asGet(invocation, { source: 'latest' }), args);
   if (options.prefix === true && target.certain) throw usageError('--prefix requires a key prefix', 'omit it for Kubernetes objects');
   if (target.key?.length === 0 && options.prefix !== true) throw usageError('the key is empty', 'for all keys, add --prefix');
-  return { target, ...revisionsOf(options.revision), sinceMs: sinceOption(invocation) };
+  const hasLeasePolicy = options.withLease === true || options.withoutLease === true;
+  return { target, ...revisionsOf(options.revision), sinceMs: sinceOption(invocation), sinceText: options.since, hasLeasePolicy };
 }
 
 function revisionsOf(text: string | undefined): Pick<UndeleteRequest, 'from' | 'last'> {
@@ -45,16 +42,6 @@ function revisionsOf(text: string | undefined): Pick<UndeleteRequest, 'from' | '
   if (from === undefined || BigInt(last ?? from) < BigInt(from))
     throw usageError(`--revision must be a revision such as 120, or a range such as 120-180, not ${JSON.stringify(text)}`);
   return { from: BigInt(from), last: last === undefined ? undefined : BigInt(last) };
-}
-
-/** Returns the first revision whose deletions are undone, or undefined for only the newest deletion. */
-export async function findFirstRevision(invocation: UndeleteInvocation, request: UndeleteRequest, past: Past): Promise<bigint | undefined> {
-  const { options, context } = invocation;
-  if (request.sinceMs === undefined) return request.from;
-  const firstAfter = async (timeMs: number): Promise<bigint> => (await past.findRevisionAt(timeMs, context.signal)) + 1n;
-  const describe = async (time: string): Promise<string> => `the deletions from revision ${await firstAfter(periodOf(time)!.fromMs)}`;
-  await compareReadings(options.since ?? '', context.now(), describe);
-  return firstAfter(request.sinceMs);
 }
 
 /** Returns the current command for other deletions. It does not inherit --yes, which confirms only what the typed command writes. */

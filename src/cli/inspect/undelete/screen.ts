@@ -6,6 +6,7 @@ import { keyText } from '../../../etcd/kv/keys-client.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
 import type { Change, Put } from '../../../inspect/put/plan.ts';
 import { bracketText, type TimeBracket } from '../../../inspect/revisions.ts';
+import type { FoundDeletions } from '../../../inspect/undelete/deletions.ts';
 import { nullable } from '../../../util/values.ts';
 import { count, listText, plural } from '../../../util/words.ts';
 import type { CommandResult } from '../../command.ts';
@@ -14,9 +15,9 @@ import { labelled, type Text } from '../../output/text.ts';
 import type { UndeleteInvocation } from '../flags.ts';
 import { countOf, countsText, type PutScreen, type Result, SKIPPED_COLUMNS } from '../put-screen.ts';
 import { keyJson } from '../shared.ts';
-import type { Doubt } from './doubts.ts';
+import type { DoubtText } from './doubts.ts';
 import { commandFor } from './request.ts';
-import type { FoundDeletions } from './search.ts';
+import { unreadParts } from './unread.ts';
 
 /** --dry-run and --json have all rows. */
 const MAX_ROWS = 20;
@@ -24,12 +25,12 @@ const MAX_ROWS = 20;
 interface Shown {
   readonly found: FoundDeletions;
   readonly deletion: DeletionGroup;
-  readonly doubts: readonly Doubt[];
+  readonly doubts: readonly DoubtText[];
 }
 
 export function keysScreen(invocation: UndeleteInvocation, { found, deletion, doubts }: Shown): PutScreen {
   const { past, keys } = found;
-  const warnings = [...doubts.map(({ message }) => message), ...limitWarnings(found, deletion)];
+  const warnings = [...doubts.map(({ message }) => message), ...limitWarnings(invocation, found, deletion)];
   const maxRows = invocation.options.dryRun === true ? Infinity : MAX_ROWS;
   const shortTable = <Row>(columns: readonly Column<Row>[], rows: readonly Row[]): Text => [
     table(columns, rows.slice(0, maxRows)),
@@ -83,9 +84,12 @@ function keyColumns({ keys }: FoundDeletions, { first, last }: DeletionGroup): C
 }
 
 /** Says where the search was blind. */
-function limitWarnings({ valueless, gaps, from, until, unread }: FoundDeletions, deletion: DeletionGroup): string[] {
+function limitWarnings(invocation: UndeleteInvocation, found: FoundDeletions, deletion: DeletionGroup): string[] {
+  const { valueless, gaps, from, until, unread } = found;
   const gap = gaps.find(({ first }) => first > deletion.last || (from !== undefined && first > deletion.first));
-  const reasons = unread.map((part) => `; ${part}`).join('');
+  const reasons = unreadParts(invocation, unread)
+    .map((part) => `; ${part}`)
+    .join('');
   return [
     valueless > 0 &&
       `${count(valueless, 'more key was', 'more keys were')} deleted, but no source has ${plural(valueless, 'its value', 'their values')}`,

@@ -1,0 +1,83 @@
+/** Finds what may be wrong with an undeletion. */
+import type { JobContext } from '../../context.ts';
+import type { DeletedKey } from '../before-deletion/deleted-keys.ts';
+import type { DeletionGroup } from '../before-deletion/deletion-groups.ts';
+import type { Past } from '../before-deletion/past.ts';
+import { findUndoneDeletion, type UndoneDeletion } from '../before-deletion/undone-deletion.ts';
+import type { KeyRange } from '../types.ts';
+import { type FoundDeletions, originOf } from './deletions.ts';
+import type { RunningCluster } from './running-cluster.ts';
+import type { OtherName, Stored, Unread } from './stored.ts';
+
+/** No source has the writes between `revision` and the deletion. */
+export interface Staleness {
+  readonly revision: bigint;
+  /** The last time at which the data is known to have been current. */
+  readonly seenMs: number | undefined;
+  readonly unread: Unread;
+}
+
+export type Doubt =
+  /** A newer deletion is already undone, so this may be a second run. */
+  | { readonly kind: 'rerun'; readonly undone: UndoneDeletion }
+  | { readonly kind: 'stale'; readonly values: number; readonly oldest: Staleness }
+  /** The backup under the other name may show a newer deletion. */
+  | { readonly kind: 'other-name'; readonly otherName: OtherName }
+  /** The deletion may be older than the selected time. */
+  | { readonly kind: 'before-since' };
+
+interface DoubtQuery {
+  readonly running: RunningCluster;
+  readonly stored: Stored;
+  readonly found: FoundDeletions;
+  readonly deletion: DeletionGroup;
+  /** Undefined for a single key. */
+  readonly prefixRange: KeyRange | undefined;
+  readonly sinceMs: number | undefined;
+}
+
+export async function findDoubts({ signal }: JobContext, query: DoubtQuery): Promise<Doubt[]> {
+  const { found, deletion, sinceMs } = query;
+  const doubts = [await findRerunDoubt(query, signal), staleDoubt(found), otherNameDoubt(query)].filter((doubt) => doubt !== undefined);
+  if (mayBeOlderThan(sinceMs, deletion, found.past)) doubts.push({ kind: 'before-since' });
+  return doubts;
+}
+
+async function findRerunDoubt({ running, found, deletion, prefixRange }: DoubtQuery, signal: AbortSignal): Promise<Doubt | undefined> {
+  const choosesNewestOfPrefix = prefixRange !== undefined && found.from === undefined;
+  if (!choosesNewestOfPrefix) return undefined;
+  const undone = await findUndoneDeletion(running.history, prefixRange, deletion.last, signal);
+  return undone && { kind: 'rerun', undone };
+}
+
+function staleDoubt({ keys, past, unread }: FoundDeletions): Doubt | undefined {
+  const stale = keys.filter(({ isExact }) => !isExact);
+  if (stale.length === 0) return undefined;
+  const oldest = stale.reduce((a, b) => (b.intactUntil < a.intactUntil ? b : a));
+  return { kind: 'stale', values: stale.length, oldest: { revision: oldest.intactUntil, seenMs: lastSeenOf(oldest, past), unread } };
+}
+
+/** A gap after the deletion is usually only a warning, because nothing could fill it. */
+function otherNameDoubt({ stored, found, deletion }: DoubtQuery): Doubt | undefined {
+  const otherName = originOf(found, stored)?.otherName;
+  const mayMissNewer = found.from === undefined && found.gaps.some(({ first }) => first > deletion.last);
+  return otherName !== undefined && mayMissNewer ? { kind: 'other-name', otherName } : undefined;
+}
+
+/** etcd records no times, so only the change log places a deletion exactly. */
+export function mayBeOlderThan(sinceMs: number | undefined, { first }: DeletionGroup, past: Past): boolean {
+  if (sinceMs === undefined || past.isRecorded(first)) return false;
+  const intactMs = lastSeenAt(first - 1n, past);
+  return intactMs === undefined || intactMs < sinceMs;
+}
+
+function lastSeenOf({ source, intactUntil }: DeletedKey, past: Past): number | undefined {
+  const isEndOfBackup = source.kind === 'backup' && String(intactUntil) === source.backup.manifest.revision;
+  return isEndOfBackup ? source.backup.asOfMs : lastSeenAt(intactUntil, past);
+}
+
+/** Returns the last time at which the cluster is known to have had no later revision. */
+export function lastSeenAt(revision: bigint, past: Past): number | undefined {
+  const { after } = past.timeOf({ intact: { first: revision, last: revision }, by: revision + 1n });
+  return after === undefined ? undefined : Date.parse(after);
+}
