@@ -1,11 +1,14 @@
 /** Opens the stores for a search for deletions, as far as they respond, and relates their backups to the running cluster. */
 import { backupsFor, newestFor } from '../../catalog/choice.ts';
+import { readOtherCatalog } from '../../catalog/load.ts';
 import type { Catalog } from '../../catalog/types.ts';
+import { UNNAMED_CLUSTER } from '../../config/options/cluster.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { KeysClient } from '../../etcd/kv/keys-client.ts';
+import { DEFAULT_CLUSTER_ID } from '../../platform/instances/match.ts';
 import type { Store } from '../../store/types.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';
@@ -39,6 +42,8 @@ interface NoBackups {
   readonly reason: string;
   /** The stores have failed, or were too slow. */
   readonly hasFailed?: boolean;
+  /** It has a backup. */
+  readonly otherName?: OtherName | undefined;
 }
 
 export type Stored = StoredBackups | NoBackups;
@@ -74,12 +79,10 @@ export async function withStored<Result>(
   try {
     return await query.withSources(limited, async (sources) => {
       const related = await relate(limited, query, sources);
-      const searchesOtherNames = related.kind !== 'none' && !query.isAdvisory;
-      const newer = searchesOtherNames ? await query.findNewerBackups(related.sources) : [];
-      const otherName = newer.find(({ kinship }) => kinship === 'same');
+      const otherName = query.isAdvisory ? undefined : await findOtherName(limited, query, sources, related);
       clearTimeout(timer);
       hasStarted = true;
-      return work(related.kind === 'none' ? related : { ...related, otherName });
+      return work({ ...related, otherName });
     });
   } catch (error) {
     context.signal.throwIfAborted();
@@ -106,6 +109,32 @@ async function relate(context: JobContext, { running, range }: StoredQuery, sour
   return { kind: own === undefined || same.kind === 'other' ? 'unrelated' : 'own', sources: stored, same };
 }
 
+async function findOtherName<Result>(
+  context: JobContext,
+  query: StoredQuery & StoreAccess<Result>,
+  sources: NamedSources,
+  related: Stored,
+): Promise<OtherName | undefined> {
+  if (related.kind === 'none') return findUnnamedSeries(context, query, sources);
+  const newer = await query.findNewerBackups(related.sources);
+  return newer.find(({ kinship }) => kinship === 'same');
+}
+
+/** Without an own backup to compare with, the running cluster shows whether the backups under `default` are of this etcd. */
+async function findUnnamedSeries(context: JobContext, query: StoredQuery, sources: NamedSources): Promise<OtherName | undefined> {
+  if (sources.cluster === UNNAMED_CLUSTER) return undefined;
+  async function searchStore(store: Store, limited: JobContext): Promise<OtherName | undefined> {
+    const series = await readOtherCatalog([store], UNNAMED_CLUSTER, sources.catalog?.trust, limited);
+    const related = await relate(limited, query, { ...sources, stores: [store], catalog: series });
+    if (related.kind !== 'own') return undefined;
+    // Every etcd with default settings has the same ID.
+    const isSameEtcd = related.same.kind === 'same' || related.sources.backup.manifest.clusterId !== DEFAULT_CLUSTER_ID;
+    return isSameEtcd ? { store, series } : undefined;
+  }
+  const searches = sources.stores.map((store) => tryBriefly((signal) => searchStore(store, { ...context, signal }), context.signal));
+  return (await Promise.all(searches)).find((found) => found !== undefined);
+}
+
 /** Only the cluster's own backups extend its history. */
 export function pastOf({ history }: RunningCluster, stored: Stored): Past {
   return new Past(history, stored.kind === 'own' ? stored.sources : undefined);
@@ -125,12 +154,17 @@ export function unreadOf({ history }: RunningCluster, stored: Stored, { failure 
   return {
     historyObstacle: history.obstacle,
     noBackupReason: stored.kind === 'none' ? stored.reason : undefined,
-    otherName: stored.kind === 'none' ? undefined : stored.otherName,
+    otherName: stored.otherName,
     failure,
   };
 }
 
 /** Runs a step that only adds to the preview. */
-export async function tryBriefly(work: (signal: AbortSignal) => Promise<void>, signal: AbortSignal): Promise<void> {
-  await raceTimeout(ADVISORY_TIMEOUT_MS, signal, work).catch(() => signal.throwIfAborted());
+export async function tryBriefly<Result>(work: (signal: AbortSignal) => Promise<Result>, signal: AbortSignal): Promise<Result | undefined> {
+  try {
+    return await raceTimeout(ADVISORY_TIMEOUT_MS, signal, work);
+  } catch {
+    signal.throwIfAborted();
+    return undefined;
+  }
 }

@@ -308,11 +308,26 @@ describe('undelete', () => {
     });
   });
 
+  test('names the backups under `default` if the own name has none', async () => {
+    await put('/app/a', 'last');
+    await removeAll();
+    await withoutStore(`backup --to ${warden.disk}`);
+    await put('/tick', '');
+    await compact();
+    const nothing = await withStore('undelete /app/a --yes');
+    expect(nothing).toMatchObject({ code: 10, stderr: expect.stringMatching(/has backups under the cluster\s+name\s+default/) });
+    await follow(nothing, 'undelete[^`]*--cluster default');
+    expect(await state()).toBe('a=last');
+  });
+
   test("takes another cluster's backup only with --accept-cluster, and only for what etcd lacks", async () => {
     await using other = await startCluster({ minor: minorsUnderTest().at(-1)!, members: 1 });
     await other.etcdctl(['put', '/app/a', 'theirs']);
     const { disk, backup } = product({ directory: temporaryDirectory('other'), cluster: other });
     await backup();
+    const unnamed = await runInProcess(['backup', '--to', warden.disk, '--endpoints', other.endpoints[0]!]);
+    const nothing = await withStore('undelete /app/a --yes');
+    expect([unnamed.code, nothing.code, nothing.stderr]).toEqual([0, 10, expect.not.stringContaining('--cluster default')]);
     const ask = async (): Promise<boolean> => true;
     expect(await withoutStore(`undelete /app/a --from ${disk}`, { ask })).toMatchObject({
       code: 14,

@@ -35,7 +35,7 @@ export function doubtText(invocation: UndeleteInvocation, doubt: Doubt, deletion
       };
     case 'other-name':
       return {
-        message: `there may be a newer deletion: ${otherNameText(invocation, doubt.otherName)}`,
+        message: `there may be a newer deletion: ${otherNameText(invocation, doubt.otherName, 'a newer backup')}`,
         hint: `To undo the older one: \`${commandFor(invocation, revisions)}\``,
         question: 'although a newer backup was not searched',
       };

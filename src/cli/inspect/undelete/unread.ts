@@ -9,14 +9,18 @@ export function unreadParts(invocation: UndeleteInvocation, { historyObstacle, n
   return [
     historyObstacle !== undefined && `etcd's history cannot be read: ${historyObstacle}`,
     noBackupReason !== undefined && `no backup was searched: ${noBackupReason}`,
-    otherName !== undefined && otherNameText(invocation, otherName),
+    otherName !== undefined && otherNameText(invocation, otherName, noBackupReason === undefined ? 'a newer backup' : 'backups'),
     failure !== undefined && `a part of the stored data was skipped: ${failure}`,
   ].filter((part) => part !== false);
 }
 
-export function otherNameText(invocation: UndeleteInvocation, { store, series: { cluster } }: OtherName): string {
+export function otherNameText(
+  invocation: UndeleteInvocation,
+  { store, series: { cluster } }: OtherName,
+  what: 'a newer backup' | 'backups',
+): string {
   const line = repeatCommand(invocation, seriesFlags(cluster, invocation.context.config.stores[store.name]), ['--yes']);
-  return `the same etcd has a newer backup under the cluster name ${cluster}, which this command searches: \`${line}\``;
+  return `the same etcd has ${what} under the cluster name ${cluster}, which this command searches: \`${line}\``;
 }
 
 /**
