@@ -244,7 +244,11 @@ test.each<[string, Way]>([
   expect(await runWriters(name, way)).toEqual({ plain: Object.keys(WRITERS), encrypted: [] });
 });
 
-const NO_YAML: Way = { file: {}, isFileIgnored: true, edit: (text) => text.slice(1) };
+const NO_YAML: Way = {
+  file: { encryption: { recipients: [RECIPIENT] }, signing: { trusted: ['/keys/signing.pub'] } },
+  isFileIgnored: true,
+  edit: (text) => text.slice(1),
+};
 const NAMES_FILE = { hint: expect.stringMatching(/config\.yaml.*--no-config/) };
 
 test('beside a file that is no YAML, only a store with plain backups gets plain data', async () => {
@@ -253,6 +257,11 @@ test('beside a file that is no YAML, only a store with plain backups gets plain 
   await backUp(await openHost(home, ['disk'], {}));
   const { stores } = await backUp(await openHost(home, ['disk', 'usb'], NO_YAML));
   expect(stores).toMatchObject([{ outcome: 'stored' }, { outcome: 'failed', error: { code: 'refused' } }]);
+});
+
+test('a file that is no YAML stops no backup if it shows no sign of a key', async () => {
+  const host = await openHost(join(directory, 'no-yaml-no-key'), ['disk'], { ...NO_YAML, file: {} });
+  expect(await backUp(host)).toMatchObject({ outcome: 'complete' });
 });
 
 test('beside a file that is no YAML, an unsigned backup is refused only in a store with signed ones', async () => {

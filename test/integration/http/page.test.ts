@@ -122,7 +122,12 @@ describe('an open page', () => {
     // A cluster further up becomes critical, so it expands and moves to the top.
     const clusters = large().clusters.map((cluster, index) =>
       index === 4
-        ? { ...cluster, verdict: 'bad' as const, findings: [{ code: 'no-backup' as const, measured: 'there is none' }] }
+        ? {
+            ...cluster,
+            verdict: 'bad' as const,
+            protection: 'exposed' as const,
+            findings: [{ code: 'no-backup' as const, measured: 'there is none' }],
+          }
         : cluster,
     );
     model = { ...large(), clusters, nowMs: NOW + 20_000 };

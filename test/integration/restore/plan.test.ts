@@ -3,6 +3,7 @@
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import type { Manifest } from '../../../src/format/types.ts';
 import { planRestore } from '../../../src/restore/plan/plan.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
@@ -19,6 +20,7 @@ let store: string;
 let bin: string;
 let id: string;
 let objects: string[];
+let digest: string;
 let source: ReturnType<typeof plannedSource>;
 
 beforeAll(async () => {
@@ -37,6 +39,16 @@ beforeAll(async () => {
   const names = readdirSync(join(store, 'default'));
   objects = names.filter((name) => /\.(db\.zst|json)$/u.test(name)).map((name) => `default/${name}`);
   id = names.find((name) => name.endsWith('.db.zst'))?.replace('.db.zst', '') ?? '';
+  const manifest = JSON.parse(
+    readFileSync(
+      join(
+        store,
+        objects.find((name) => name.endsWith('.json'))!,
+      ),
+      'utf8',
+    ),
+  ) as Manifest;
+  digest = manifest.plain.databaseSha256;
   source = plannedSource({
     name: id,
     cluster: 'default',
@@ -121,6 +133,7 @@ describe('the commands of a plan', () => {
             sourceFlags: ['--from', store],
           },
           members.map(({ name, peer }) => `${name}=${peer}`).join(','),
+          digest,
         ),
       ),
     );

@@ -41,16 +41,20 @@ export function plannedPeers(changes: Partial<PeerSource>): PeerSource {
   return { flags: [], files: [], variables: [], needsOwnLogin: false, config: undefined, segments: [], ...changes };
 }
 
-/** @param members in the format of `--initial-cluster` */
+/**
+ * @param members in the format of `--initial-cluster`
+ * @param identity the digest of the database, if the commands of the plan will run
+ */
 export function plannedInput(
   changes: Partial<PlanInput> = {},
   members = 'm1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380',
+  identity?: string,
 ): PlanInput {
   const initialCluster = parseInitialCluster(members);
   const content = changes.content ?? FULL_CONTENT;
   const attempt = changes.attempt ?? 1;
   const source = changes.source ?? plannedSource();
-  const token = deriveToken({ identity: source.name, initialCluster, attempt, content });
+  const token = deriveToken({ identity: identity ?? source.name, initialCluster, attempt, content });
   return {
     time: '2026-11-23T01:00:00.000Z',
     stagingDir: STAGING_DIR,
