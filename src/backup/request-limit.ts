@@ -15,14 +15,16 @@ export async function testStoresForBackups(stores: readonly Store[], context: Jo
   const results = tested.map(async (basic, index) => {
     const store = stores[index]!;
     const plain = await withPlainDataRefusal(basic, store, stores, context);
-    const inParts = await withUploadFailure(plain, store, context);
-    return withSizeLimit(inParts, store, stores, context);
+    const sized = await withSizeLimit(plain, store, stores, context);
+    return withUploadFailure(sized, store, context);
   });
   return Promise.all(results);
 }
 
 async function withUploadFailure(result: StoreTestResult, store: Store, { signal, progress }: JobContext): Promise<StoreTestResult> {
-  if (!result.done.includes('read')) return result;
+  // Another part would only stall too, through all retries.
+  const hasStalled = result.remarks.some(({ code }) => code === 'upload-slow');
+  if (!result.done.includes('read') || hasStalled) return result;
   progress({ step: 'try', message: `testing the store ${store.name}: upload in parts`, subject: store.name });
   try {
     await testUpload(store, signal);
