@@ -37,7 +37,7 @@ export interface BackupResult extends Omit<BackupVerdict, 'warnings'> {
   readonly takenBy?: string;
   /** `accepted`: a restore announced the new generation, or the caller accepted it. */
   readonly newGeneration?: { readonly lineage: string; readonly reason: string; readonly accepted: boolean };
-  /** Set for each backup of a generation, until somebody accepts it. */
+  /** Set for each backup of a generation, until an operator accepts it. */
   readonly unaccepted?: { readonly lineage: string; readonly message: string; readonly remedy: string };
 }
 
