@@ -1,4 +1,4 @@
-// @programs etcd-3.6
+// @programs etcd-3.6 zstd
 /** Tests how backups resume for a cluster that etcdutl restored. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
