@@ -106,7 +106,11 @@ test.each(['--config', '--from --to', '--config --to', '--to=mirror --to'])(
       return [flag, path(value)];
     });
     const skipped = await runInProcess(['copy', '--missing', ...where]);
-    expect(skipped).toMatchObject({ code: where.includes('--to') ? 3 : 0, stdout: expect.stringContaining('nothing was copied') });
+    const onlyRecordOfRuns = /RESULT +SIZE\nrecord of runs .*\nINCOMPLETE: not every backup was copied/;
+    const expected = where.includes('--to')
+      ? { code: 3, stdout: expect.stringMatching(onlyRecordOfRuns) }
+      : { code: 0, stdout: expect.stringContaining('nothing was copied') };
+    expect(skipped).toMatchObject(expected);
     const advice = /was not copied.*`etcd-warden (verify [^`]+)`/.exec(skipped.stderr)![1]!;
     await runInProcess(advice.split(' '));
     const repaired = await runInProcess(['copy', '--missing', '--json', ...where]);

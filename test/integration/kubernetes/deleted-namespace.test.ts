@@ -165,11 +165,12 @@ describe('a Helm release', () => {
     expect(await type('helm uninstall blog -n blog && kubectl delete namespace blog')).toContain('exit code 0');
     await warden.backup();
     const hint = await type('etcd-warden undelete namespace/blog');
-    expect(hint).toContain('That lacks configmaps/app, secrets/sh.helm.release.v1.blog.v1,');
+    const [, lacking = ''] = /That lacks (.*), whose deletion began/.exec(hint) ?? [];
+    expect(lacking.split(', ').toSorted()).toEqual(['configmaps/app', 'secrets/sh.helm.release.v1.blog.v1']);
     const restored = await type(pipesIn(hint).at(-1)!);
     expect(restored).toContain('exit code 0');
-    expect(await type('helm status blog -n blog')).toContain('STATUS: uninstalling');
-    expect(await type(/^ +(helm rollback .+)$/m.exec(restored)![1]!)).toContain('exit code 0');
+    // The history of etcd has the release from before Helm marked it as uninstalling.
+    expect(restored).not.toContain('helm rollback');
     expect(await type('helm status blog -n blog')).toContain('STATUS: deployed');
   });
 
