@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { program } from '../../tools/programs.ts';
 import { SHARED } from '../support/nodes/network.ts';
+import { HOME } from '../support/nodes/shell.ts';
 import { startEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type InitOutput, untilSucceeds } from '../support/nodes/systemd/service.ts';
@@ -16,7 +17,7 @@ const RELEASE_WITH_TIMER = '1093f625';
 const UNITS = '/etc/systemd/system';
 const TIMER = 'etcd-warden-backup.timer';
 const STORE = '/srv/backups';
-const INIT = `etcd-warden init --yes --encrypt --to ${STORE} --to /root/backups`;
+const INIT = `etcd-warden init --yes --encrypt --to ${STORE} --to ${HOME}/backups`;
 const OWN_SCHEDULE = '[Timer]\nOnCalendar=\nOnCalendar=*:*:0/10\nRandomizedDelaySec=0\nAccuracySec=1s\n';
 /** The libraries of a Debian host are not in the database of rpm. */
 const RPM = `${SHARED}/rpm/bin/rpm --nodeps`;
