@@ -1,5 +1,5 @@
 /** Keeps in the state directory which backups and stores have failed, for `status` and `doctor`. */
-import { join } from 'node:path';
+import { statePath } from '../config/state-directory.ts';
 import type { JobContext } from '../context.ts';
 import { type StateFile, stateFile } from '../disk/state-file.ts';
 import { asError, errorDetails } from '../errors.ts';
@@ -86,7 +86,7 @@ function attemptsFile(path: string): StateFile<FailedAttempts | undefined> {
 }
 
 function pathOf(stateDir: string, cluster: string): string {
-  return join(stateDir, 'failures', `${cluster}.json`);
+  return statePath(stateDir, 'failures', `${cluster}.json`);
 }
 
 // Keeps in the state directory which stores the last partial backup has failed on, for `doctor`. A listing cannot tell a
@@ -125,7 +125,7 @@ export async function recordFailedCopies(result: BackupResult, { config, logger 
 }
 
 function copiesFile(stateDir: string, cluster: string): StateFile<FailedCopies | undefined> {
-  return stateFile<FailedCopies | undefined>(join(stateDir, 'failed-copies', `${cluster}.json`), {
+  return stateFile<FailedCopies | undefined>(statePath(stateDir, 'failed-copies', `${cluster}.json`), {
     empty: undefined,
     synced: false,
     encode: (copies) => copies,

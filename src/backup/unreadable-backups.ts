@@ -1,12 +1,12 @@
 /** Finds the kept backups that no identity of this host decrypts, as after a key rotation that has dropped the old key. */
 import { createHash } from 'node:crypto';
-import { join } from 'node:path';
 import { loadIdentities } from '../archive/age/age.ts';
 import { backupsFor } from '../catalog/choice.ts';
 import { sourcesOf } from '../catalog/copies.ts';
 import { isEncrypted } from '../catalog/safeguards.ts';
 import { inParallel } from '../catalog/scan.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
+import { statePath } from '../config/state-directory.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { type StateFile, stateFile } from '../disk/state-file.ts';
@@ -92,7 +92,7 @@ function digestOf({ manifest }: Backup): string {
 /** The results of other identities count as empty. */
 function cacheFileOf(stateDir: string, cluster: string, identities: readonly string[]): StateFile<Results> {
   const identitiesDigest = createHash('sha256').update(identities.join('\n')).digest('hex').slice(0, 16);
-  return stateFile<Results>(join(stateDir, 'cache', `readable.${cluster}.json`), {
+  return stateFile<Results>(statePath(stateDir, 'cache', `readable.${cluster}.json`), {
     empty: new Map(),
     synced: false,
     encode: (results) => ({ identities: identitiesDigest, backups: Object.fromEntries(results) }),

@@ -1,7 +1,7 @@
 /** Loads the catalog of a cluster: which backups exist, where they are stored, and which of them are verified. */
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { withStoreRetention } from '../config/load/build-retention.ts';
+import { statePath } from '../config/state-directory.ts';
 import type { Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { type ErrorCode, usageError, WardenError } from '../errors.ts';
@@ -159,7 +159,7 @@ function requireReachableStore(stores: readonly Store[], { unreachable }: Pick<C
 /** Recurring jobs pass this as `cache`, so that they read no object twice. */
 export function catalogCache({ stateDir, storePrefix }: Pick<Config, 'stateDir' | 'storePrefix'>, minObjects = 0): CatalogCache {
   // No cluster name starts with an underscore.
-  return fileCache(join(stateDir, 'cache', storePrefix === undefined ? '' : `_${storePrefix}`), minObjects);
+  return fileCache(statePath(stateDir, 'cache', storePrefix === undefined ? '' : `_${storePrefix}`), minObjects);
 }
 
 export interface ReadOptions extends Pick<ScanOptions, 'cache' | 'reread'> {

@@ -1,8 +1,9 @@
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
+import { statePath } from './state-directory.ts';
 import type { ClusterConfig, Config } from './types.ts';
 
 export function scratchDirectory({ stateDir }: Pick<Config, 'stateDir'>): string {
-  return join(stateDir, 'scratch');
+  return statePath(stateDir, 'scratch');
 }
 
 export function drillDirectory(

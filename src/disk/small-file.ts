@@ -10,7 +10,7 @@ import { Semaphore } from '../util/semaphore.ts';
 import { syncDirectory } from './directories.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
 
-/** These files are caches. The daemon continues without them if their disk hangs. */
+/** The daemon continues without these files if their disk hangs. */
 const IO_TIMEOUT_MS = 20_000;
 /** Node has four pool threads for file I/O. A hung disk must not occupy all of them. */
 const semaphore = new Semaphore(2);

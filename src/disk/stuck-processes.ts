@@ -6,6 +6,7 @@
  */
 import { lutimes, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { statePath } from '../config/state-directory.ts';
 import { refused } from '../errors.ts';
 import { clusterText } from '../util/names.ts';
 import { wait } from '../util/waiting.ts';
@@ -110,7 +111,7 @@ export function stuckProcessText(store: string, { pid, verb, cluster, sinceMs }:
 
 /** Other etcd-warden versions on this host read the same directory, so its name must not change. */
 function directoryOf(stateDir: string): string {
-  return join(stateDir, 'given-up');
+  return statePath(stateDir, 'given-up');
 }
 
 function decode(text: string): StuckProcess | undefined {

@@ -11,6 +11,7 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { lstat, readdir, unlink } from 'node:fs/promises';
 import { hostname, uptime } from 'node:os';
 import { join } from 'node:path';
+import { statePath } from '../config/state-directory.ts';
 import { orUndefined } from '../util/values.ts';
 import { ignoreErrno } from '../util/errno.ts';
 import { chooseTemporaryDirectory } from '../util/links.ts';
@@ -61,7 +62,7 @@ export async function sweepTemporaryFiles(directory: string, { signal, now, olde
 
 /** Like {@link sweepTemporaryFiles}, for the spools that are in no store. */
 export async function sweepSpools(stateDir: string, options: SweepOptions): Promise<SweepReport> {
-  return sweepTemporaryFiles(await chooseTemporaryDirectory(join(stateDir, 'spool')), options);
+  return sweepTemporaryFiles(await chooseTemporaryDirectory(statePath(stateDir, 'spool')), options);
 }
 
 /**

@@ -4,7 +4,7 @@
  * in the state directory, because etcd rejects writes under NOSPACE. It only spaces steps out, predicts their duration
  * and dates revisions, so a problem with the record never stops a round.
  */
-import { join } from 'node:path';
+import { statePath } from '../config/state-directory.ts';
 import { readFileHead } from '../data-dir/files.ts';
 import { replaceSmallFile } from '../disk/small-file.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -69,7 +69,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
   const { logger, now } = options;
   const keys: NonNullable<RecordOptions['keys']> = options.keys ?? new KeysClient(options.access);
   const key = Buffer.from(ownKeyIn(options.keyPrefix, 'maintenance', options.name));
-  const path = join(options.stateDir, 'maintenance', `${options.name}.json`);
+  const path = statePath(options.stateDir, 'maintenance', `${options.name}.json`);
   let past: MaintenanceHistory = EMPTY_HISTORY;
   /** The cluster ID from the file, until etcd has reported its own. */
   let unconfirmed: string | undefined;

@@ -3,7 +3,7 @@
  * compaction retain history by time, and sizes show how fast members grow. The file is a cache: if it is missing or
  * damaged, sampling starts over.
  */
-import { join } from 'node:path';
+import { statePath } from '../config/state-directory.ts';
 import { decimal, hexId, integer, list, oneOf, record, text } from '../format/json-readers.ts';
 import { stateFile } from '../disk/state-file.ts';
 import type { RevisionMark } from './planner/types.ts';
@@ -71,7 +71,7 @@ function thinned(sizes: Samples['sizes'], nowMs: number): Samples['sizes'] {
 }
 
 export function samplesFile(stateDir: string, cluster: string): SamplesFile {
-  const file = stateFile(join(stateDir, 'samples', `${cluster}.json`), {
+  const file = stateFile(statePath(stateDir, 'samples', `${cluster}.json`), {
     empty: NO_SAMPLES,
     // Without fsync, a power loss costs at most a few samples.
     synced: false,

@@ -1,5 +1,5 @@
 /** Keeps in the state directory the entries that a store has not got yet. The next write to that store includes them. */
-import { join } from 'node:path';
+import { statePath } from '../config/state-directory.ts';
 import { storeIdOf } from '../config/store-locations.ts';
 import type { JobContext } from '../context.ts';
 import { type StateFile, stateFile } from '../disk/state-file.ts';
@@ -18,7 +18,7 @@ export class PendingRuns {
   /** @param storeId identifies the location of the store, because without a configuration file all stores have the same names */
   constructor(stateDir: string, cluster: string, storeId: string, logger: Logger) {
     this.#logger = logger;
-    this.#file = stateFile<readonly Run[]>(join(stateDir, 'runs', `${cluster}.${storeId}.json`), {
+    this.#file = stateFile<readonly Run[]>(statePath(stateDir, 'runs', `${cluster}.${storeId}.json`), {
       empty: [],
       synced: false,
       maxLength: MAX_BATCH_BYTES,

@@ -1,6 +1,6 @@
 /** Counts the recorded runs of each day, for the status page. The counts of each object are cached, so it is read once. */
-import { join } from 'node:path';
 import { settingsOf, trustOf } from '../catalog/signing.ts';
+import { statePath } from '../config/state-directory.ts';
 import { storeIdOf } from '../config/store-locations.ts';
 import type { JobContext } from '../context.ts';
 import { stateFile } from '../disk/state-file.ts';
@@ -60,7 +60,7 @@ export async function readRunDays(
 ): Promise<RecordedDays> {
   const { config, logger, now } = context;
   async function readStore(store: Store): Promise<StoreDays> {
-    const path = join(config.stateDir, 'cache', '_runs', `${cluster}.${storeIdOf(config.stores[store.name])}.json`);
+    const path = statePath(config.stateDir, 'cache', '_runs', `${cluster}.${storeIdOf(config.stores[store.name])}.json`);
     const file = stateFile<readonly Counted[]>(path, {
       empty: [],
       synced: false,

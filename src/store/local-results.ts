@@ -5,6 +5,7 @@
  */
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { statePath } from '../config/state-directory.ts';
 import { storeIdOf } from '../config/store-locations.ts';
 import type { Config } from '../config/types.ts';
 import { readSmallFile, removeSmallFile, replaceSmallFile } from '../disk/small-file.ts';
@@ -120,7 +121,7 @@ export async function findResultsDirectory(
   name: string,
   { stateDir, stores, rootStores = stores, storePrefix = '' }: Pick<Config, 'stateDir' | 'stores' | 'rootStores' | 'storePrefix'>,
 ): Promise<string> {
-  const root = join(stateDir, 'results');
+  const root = statePath(stateDir, 'results');
   const id = storeIdOf(rootStores[name]);
   const known = await readPointer(root, id);
   if (known !== undefined) return join(root, known, storePrefix);

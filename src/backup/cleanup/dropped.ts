@@ -1,6 +1,6 @@
 /** The space that a directory store leaves free, and the backups that it has removed for lack of space. */
-import { join } from 'node:path';
 import type { Backup, Catalog } from '../../catalog/types.ts';
+import { statePath } from '../../config/state-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { readSmallFile, replaceSmallFile } from '../../disk/small-file.ts';
 import { asError } from '../../errors.ts';
@@ -52,7 +52,7 @@ export async function readDropped(
 }
 
 function pathOf(stateDir: string, cluster: string): string {
-  return join(stateDir, 'dropped', cluster);
+  return statePath(stateDir, 'dropped', cluster);
 }
 
 // The free space that a directory store leaves on its disk, which may be etcd's, before it keeps backups beyond its rules.

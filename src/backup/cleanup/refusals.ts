@@ -1,7 +1,7 @@
 /** Keeps in the state directory that a backup of this host was refused as another cluster's. */
-import { join } from 'node:path';
 import { concerns, type Refusal } from '../../catalog/generations/refusal.ts';
 import type { Catalog } from '../../catalog/types.ts';
+import { statePath } from '../../config/state-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { type StateFile, stateFile } from '../../disk/state-file.ts';
@@ -13,7 +13,7 @@ const MAX_REFUSALS = 32;
 type StateContext = Pick<JobContext, 'config' | 'logger'>;
 
 export function refusalsPath({ config }: StateContext, cluster: string): string {
-  return join(config.stateDir, 'refusals', `${cluster}.json`);
+  return statePath(config.stateDir, 'refusals', `${cluster}.json`);
 }
 
 /** @returns oldest first; none if the file is missing or unreadable */

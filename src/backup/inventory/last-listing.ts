@@ -3,8 +3,8 @@
  * survives a restart, and `status` and `doctor` report the same losses. It can only raise findings, never clear them.
  */
 import { createHash } from 'node:crypto';
-import { join } from 'node:path';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';
+import { statePath } from '../../config/state-directory.ts';
 import { storeIdOf, storeLocationsOf } from '../../config/store-locations.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
@@ -106,7 +106,7 @@ export async function forgetBackup(backupId: string, cluster: ClusterConfig, con
 }
 
 function listingFile(cluster: ClusterConfig, config: Config): StateFile<LastListing> {
-  return stateFile(join(config.stateDir, 'listings', `${cluster.name}.json`), {
+  return stateFile(statePath(config.stateDir, 'listings', `${cluster.name}.json`), {
     empty: NO_LISTING,
     synced: false,
     encode: (listing) => encodeListing(listing, cluster, config),

@@ -1,5 +1,5 @@
 /** Chooses the spool directory for a running backup, and checks that its disk has enough free space. */
-import { join } from 'node:path';
+import { statePath } from '../../config/state-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { chooseTemporaryDirectory } from '../../util/links.ts';
@@ -34,7 +34,7 @@ export async function prepareSpoolDirectory(
 }
 
 async function prepareInStateDirectory(stateDir: string): Promise<string> {
-  const preferred = join(stateDir, 'spool');
+  const preferred = statePath(stateDir, 'spool');
   const directory = await withDiskTimeout(preferred, () => chooseTemporaryDirectory(preferred));
   try {
     await withDiskTimeout(directory, () => makeOwnedDirectory(directory));

@@ -117,7 +117,7 @@ function sameFlagFor(stores: Config['stores'], flag: string): string | undefined
 export function warnAboutChangesDirectory(warnings: string[], { name, changes }: ClusterConfig, stateDir: string): void {
   if (changes.keepMs !== undefined && `${changes.folder ?? ''}/`.startsWith(`${stateDir}/`))
     warnings.push(
-      `clusters.${name}.changes.folder: choose a directory outside of stateDir: clearing its caches would also delete changes that are not uploaded yet`,
+      `clusters.${name}.changes.folder: choose a directory outside of stateDir: clearing it would also delete changes that are not uploaded yet`,
     );
 }
 

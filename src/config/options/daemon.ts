@@ -56,7 +56,7 @@ export const DAEMON_OPTIONS = [
     format: 'folder',
     filled: true,
     computed: "systemd's `STATE_DIRECTORY`, else `/var/lib/etcd-warden` for root, else `~/.local/state/etcd-warden`",
-    doc: 'Directory for caches and temporary files. etcd-warden also records the contents of local stores there, to detect an unmounted disk. Do not delete it if it contains a store, as it does by default.',
+    doc: 'Directory for what this host remembers between runs, and for temporary files. Do not delete it: it has the guards against an unmounted disk and against pruning the backups of another cluster, and by default a store.',
     flag: 'state-dir',
   },
   {

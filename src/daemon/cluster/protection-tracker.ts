@@ -2,8 +2,8 @@
  * Tracks when the backups of a cluster last changed between healthy and unhealthy. This cannot be derived from the
  * stores alone, because retention removes most old backups.
  */
-import { join } from 'node:path';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import { statePath } from '../../config/state-directory.ts';
 import type { StateFile } from '../../disk/state-file.ts';
 import { assessCluster, type Assessment, isLeftToDoctor } from '../../doctor/assessment/assess.ts';
 import type { BackupTaker, HostBackupFacts, RecordingFacts } from '../../doctor/assessment/facts.ts';
@@ -81,7 +81,7 @@ function changedMs({ newestComplete, maxAgeMs }: Facts, inOrder: boolean, nowMs:
 }
 
 export function protectionStateFile(stateDir: string, cluster: string, storeIds?: StoreIds): StateFile<ProtectionState | undefined> {
-  return clusterStateFile<ProtectionState | undefined>(join(stateDir, 'protection', `${cluster}.json`), cluster, {
+  return clusterStateFile<ProtectionState | undefined>(statePath(stateDir, 'protection', `${cluster}.json`), cluster, {
     storeIds,
     empty: undefined,
     encode: (state) => ({ ...state }),

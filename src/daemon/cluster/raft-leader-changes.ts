@@ -6,7 +6,7 @@
  * how many elections there were, because unsuccessful candidates also increase it. That count comes from the members'
  * metrics, as in the doctor. Without metrics, each probe counts at most one change.
  */
-import { join } from 'node:path';
+import { statePath } from '../../config/state-directory.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -189,7 +189,7 @@ export function countChanges({ changes }: LeaderHistory, nowMs: number): LeaderC
 }
 
 export function leaderHistoryFile(stateDir: string, cluster: string): StateFile<LeaderHistory> {
-  return clusterStateFile(join(stateDir, 'leaders', `${cluster}.json`), cluster, {
+  return clusterStateFile(statePath(stateDir, 'leaders', `${cluster}.json`), cluster, {
     empty: EMPTY_HISTORY,
     encode: ({ last, changes }) => ({ last: last ?? null, changes }),
     decode: ({ last, changes }) => {

@@ -2,7 +2,7 @@
  * The files in the state directory that hold the daemon's state for each cluster. They are caches: if a file is
  * missing, damaged or from a different version, the daemon starts without it and recovers most of it from the stores.
  */
-import { join } from 'node:path';
+import { statePath } from '../../config/state-directory.ts';
 import { type StateFile, stateFile } from '../../disk/state-file.ts';
 import { isRecord } from '../../util/values.ts';
 import type { DrillSummary } from '../../verify/drill-summary.ts';
@@ -22,7 +22,7 @@ const OTHER_STORES =
   'describes other stores, which is expected after a store has moved. If two daemons run on this host, give each its own stateDir';
 
 export function slotStateFile(stateDir: string, cluster: string, storeIds?: StoreIds): StateFile<SlotState> {
-  return clusterStateFile(join(stateDir, 'schedule', `${cluster}.json`), cluster, {
+  return clusterStateFile(statePath(stateDir, 'schedule', `${cluster}.json`), cluster, {
     storeIds,
     empty: EMPTY_SLOT_STATE,
     encode: ({ handled, lastDueMs }) => ({ handled, lastDueMs: lastDueMs ?? null }),
@@ -34,7 +34,7 @@ export function slotStateFile(stateDir: string, cluster: string, storeIds?: Stor
 }
 
 export function drillStateFile(stateDir: string, cluster: string, storeIds?: StoreIds): StateFile<DrillState> {
-  return clusterStateFile(join(stateDir, 'drills', `${cluster}.json`), cluster, {
+  return clusterStateFile(statePath(stateDir, 'drills', `${cluster}.json`), cluster, {
     storeIds,
     empty: new Map(),
     encode: (state) => ({ stores: [...state.values()] }),
@@ -92,7 +92,7 @@ export function isTime(value: unknown): value is number {
 
 /** Persists the names of the watched clusters. Otherwise a restarted daemon would not notice a cluster that has lost all its backups. */
 export function knownClustersFile(stateDir: string): StateFile<readonly string[]> {
-  return clusterStateFile<readonly string[]>(join(stateDir, 'watched.json'), NO_CLUSTER, {
+  return clusterStateFile<readonly string[]>(statePath(stateDir, 'watched.json'), NO_CLUSTER, {
     empty: [],
     encode: (names) => ({ names }),
     decode: ({ names }) => (Array.isArray(names) ? names.filter((name) => typeof name === 'string') : undefined),

@@ -1,5 +1,5 @@
 /** Keeps the records of one cluster in memory, and synchronizes them with etcd in the background. No backup or alert waits for that. */
-import { join } from 'node:path';
+import { statePath } from '../../config/state-directory.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError } from '../../errors.ts';
 import { optional, record, text } from '../../format/json-readers.ts';
@@ -57,7 +57,7 @@ export class RecordKeeper {
     this.#cluster = cluster;
     this.#context = context;
     this.#ownRecord = context.sender + DAEMON_SUFFIX;
-    const path = join(context.stateDir, 'notified', 'daemon', `${cluster.name}.json`);
+    const path = statePath(context.stateDir, 'notified', 'daemon', `${cluster.name}.json`);
     this.#file = clusterStateFile(path, cluster.name, {
       empty: EMPTY_STATE,
       encode: (state) => state,

@@ -3,7 +3,7 @@
  * a cache: without it, a run sends all current problems again. The state directory has a copy of Alertmanager's part,
  * because those alerts must be resent even while etcd is unreachable.
  */
-import { join } from 'node:path';
+import { statePath } from '../../config/state-directory.ts';
 import { ownKeyIn } from '../../etcd/kv/own-keys.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
@@ -28,7 +28,7 @@ type Update = (before: readonly SentNotice[]) => Promise<readonly SentNotice[]>;
 export async function updateSentNotices(cluster: ClusterConfig, sender: string, context: JobContext, update: Update): Promise<void> {
   const { config, logger, now } = context;
   if (!config.notify.receivers.some(({ kind }) => kind === 'alertmanager')) return updateInEtcd(cluster, sender, context, update);
-  const path = join(config.stateDir, 'notified', `${encodeURIComponent(`${cluster.name}/${sender}`)}.json`);
+  const path = statePath(config.stateDir, 'notified', `${encodeURIComponent(`${cluster.name}/${sender}`)}.json`);
   const file = clusterStateFile<readonly SentNotice[]>(path, cluster.name, {
     empty: [],
     encode: (alerts) => ({ alerts }),

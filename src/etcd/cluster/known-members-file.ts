@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { hostname, uptime } from 'node:os';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
+import { statePath } from '../../config/state-directory.ts';
 import { decimal, hexId, integer, list, optional, record, text } from '../../format/json-readers.ts';
 import { type StateFile, stateFile } from '../../disk/state-file.ts';
 import { readBootIdentity } from '../../disk/temporary-files.ts';
@@ -46,7 +47,7 @@ const readContent = record<KnownMembers & { readonly schema: number }>({
  */
 export function knownMembersPath({ name, endpoints, knownMembers, discover, user }: ClusterAccess): string | undefined {
   if (knownMembers === undefined || !discover || user !== undefined) return undefined;
-  return join(knownMembers.stateDir, 'members', `${name}.${digestOf(endpoints.toSorted())}.json`);
+  return statePath(knownMembers.stateDir, 'members', `${name}.${digestOf(endpoints.toSorted())}.json`);
 }
 
 /** A new client waits this long for a powered-off host before it tries remembered members. A short deadline must allow for that. */

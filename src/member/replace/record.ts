@@ -4,7 +4,7 @@
  * --peer-urls is required to continue.
  */
 import { createHash } from 'node:crypto';
-import { join } from 'node:path';
+import { statePath } from '../../config/state-directory.ts';
 import { ownKeyIn } from '../../etcd/kv/own-keys.ts';
 import { asError } from '../../errors.ts';
 import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
@@ -92,7 +92,7 @@ type RecordLocation = Pick<RecordStoreOptions, 'stateDir' | 'cluster' | 'member'
 
 /** The file name uses a hash, because a member name may contain any character. */
 function recordPathOf({ stateDir, cluster, member }: RecordLocation): string {
-  return join(stateDir, 'replace', `${cluster}-${createHash('sha256').update(member).digest('hex').slice(0, 12)}.json`);
+  return statePath(stateDir, 'replace', `${cluster}-${createHash('sha256').update(member).digest('hex').slice(0, 12)}.json`);
 }
 
 /** Reads the copy in the state directory, which needs no etcd. */

@@ -1,5 +1,5 @@
 /** Applies the headroom of this host's disks to the work for one cluster. */
-import { join } from 'node:path';
+import { statePath } from '../../config/state-directory.ts';
 import type { Config } from '../../config/types.ts';
 import { type DiskUse, type Headroom, type MeasuredDisk, withHeadroomRule } from '../../disk/free-space.ts';
 import { readSmallFile, replaceSmallFile } from '../../disk/small-file.ts';
@@ -160,5 +160,5 @@ async function readSizes(config: Config, cluster: string | undefined): Promise<C
 }
 
 function sizesPathOf({ stateDir }: Config, cluster: string): string {
-  return join(stateDir, 'sizes', cluster);
+  return statePath(stateDir, 'sizes', cluster);
 }

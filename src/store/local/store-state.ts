@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import type { BigIntStats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
+import { statePath } from '../../config/state-directory.ts';
 import { readSmallFile, replaceSmallFile, withIoSlot } from '../../disk/small-file.ts';
 import { stateFile } from '../../disk/state-file.ts';
 import { WardenError } from '../../errors.ts';
@@ -56,7 +57,7 @@ export interface StoreStateFile {
 
 /** @param path the path of the store */
 export function openStoreState(stateDir: string, path: string): StoreStateFile {
-  const name = join(stateDir, 'stores', createHash('sha256').update(path).digest('hex').slice(0, 32));
+  const name = statePath(stateDir, 'stores', createHash('sha256').update(path).digest('hex').slice(0, 32));
   const file = stateFile<StoreState | undefined>(`${name}.json`, {
     empty: undefined,
     synced: true,
