@@ -14,7 +14,8 @@ import type { Condition } from '../notify/types.ts';
 import { FINDING_TOPICS, type FindingCode, FINDINGS } from '../telemetry/findings/findings.ts';
 import { createMetrics } from '../telemetry/metrics.ts';
 import type { ClusterStatus } from './cluster/controller.ts';
-import { FindingMetrics, uncheckedIn } from './status/conditions.ts';
+import { FindingMetrics } from './status/finding-metrics.ts';
+import { uncheckedIn } from './status/unchecked.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 const MINUTE = 60_000;

@@ -12,7 +12,8 @@ import { HOUR_MS } from '../../util/units.ts';
 import { orAbort } from '../../util/waiting.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { isActive, type LeadershipState } from '../cluster/leader-election.ts';
-import { awaitsRecheck, isCheckedByStandby, MAINTENANCE_CODES } from '../status/conditions.ts';
+import { isCheckedByStandby } from '../status/conditions.ts';
+import { awaitsRecheck, MAINTENANCE_CODES } from '../status/unchecked.ts';
 import { type KeeperContext, RecordKeeper } from './record-keeper.ts';
 import { DAEMON_SUFFIX, type Entry, isSameEntry } from './records.ts';
 

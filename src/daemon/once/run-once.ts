@@ -25,7 +25,8 @@ import { createDiskProbe, createJobExecutor, type HangTrackers } from '../jobs/e
 import { createHangTrackers } from '../jobs/hung-disks.ts';
 import { type JobExecutor, JobQueue } from '../jobs/queue.ts';
 import type { JobRequest } from '../jobs/registry.ts';
-import { conditionsOf, uncheckedIn } from '../status/conditions.ts';
+import { conditionsOf } from '../status/conditions.ts';
+import { uncheckedIn } from '../status/unchecked.ts';
 import { Advisor, findingsOf } from '../status/findings.ts';
 import { readiness } from '../status/readiness.ts';
 import { notify, quotaConditionsOf, uncheckedByParts, withFailedParts } from './notifications.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { createMetrics } from '../../telemetry/metrics.ts';
-import { FindingMetrics } from './conditions.ts';
+import { FindingMetrics } from './finding-metrics.ts';
 
 test('a finding has one series while it lasts, however many members it affects', async () => {
   const metrics = createMetrics();

@@ -7,7 +7,7 @@ import { inventoryOf } from '../../backup/inventory/inventory.ts';
 import { readCatalog } from '../../catalog/load.ts';
 import { WardenError } from '../../errors.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
-import { awaitsRecheck, uncheckedIn } from './conditions.ts';
+import { awaitsRecheck, uncheckedIn } from './unchecked.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 

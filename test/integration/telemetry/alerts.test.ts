@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { FindingMetrics } from '../../../src/daemon/status/conditions.ts';
+import { FindingMetrics } from '../../../src/daemon/status/finding-metrics.ts';
 import { hasAlert } from '../../../src/telemetry/findings/types.ts';
 import { DAEMON_FINDINGS } from '../../../src/telemetry/findings/daemon.ts';
 import { FINDINGS, type FindingCode } from '../../../src/telemetry/findings/findings.ts';
