@@ -22,6 +22,7 @@ const fullManifest: Required<Manifest> = {
   follows: ['zyxwvtsrqpnmkjhg'],
   dataDir: '/var/lib/etcd',
   leases: 2,
+  scan: { kubernetes: true, mayHavePatroni: false, bumpedHash: 7 },
   keyCount: 1,
   empty: true,
   retention: '0123abcd',

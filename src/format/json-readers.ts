@@ -63,6 +63,11 @@ export function oneOf<const T extends string>(...allowed: readonly T[]): Reader<
   };
 }
 
+export function boolean(value: unknown, path: string): boolean {
+  if (typeof value !== 'boolean') throw invalid(path, 'true or false', value);
+  return value;
+}
+
 export function onlyTrue(value: unknown, path: string): true {
   if (value !== true) throw invalid(path, 'true or no value', value);
   return true;

@@ -18,6 +18,7 @@ const full = sampleManifest({
   dataDir: '/var/lib/etcd',
   keyCount: 3,
   leases: 2,
+  scan: { kubernetes: true, mayHavePatroni: false, bumpedHash: 7 },
   empty: true,
   retention: '0123abcd',
   proof: { revision: '41', compactRevision: '12', hash: 4_294_967_295, members: ['m1'] },
@@ -197,6 +198,16 @@ describe('writing a manifest', () => {
         expect(decodeManifest(bytes)).toMatchObject({ kind: 'manifest' });
       }),
     );
+  });
+
+  test('the results of the scan give way before any warning does', () => {
+    const { scan: _, ...withoutScan } = full;
+    const withWarnings = (manifest: Manifest, length: number): Buffer =>
+      encodeManifest({ ...manifest, warnings: Array.from({ length: 15 }, () => ({ code: 'some', message: 'x'.repeat(length) })) });
+    const room = MANIFEST_MAX_BYTES - withWarnings(withoutScan, 0).length;
+    const longest = Math.floor(room / 15);
+    expect(withWarnings(full, longest)).toEqual(withWarnings(withoutScan, longest));
+    expect(withWarnings(full, longest).toString()).not.toContain('more-warnings');
   });
 
   test('warnings that do not fit are counted', () => {

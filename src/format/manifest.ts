@@ -8,6 +8,7 @@ import { MAX_FINGERPRINTS } from './history-comparison.ts';
 import { timeOfId } from './ids.ts';
 import { manifestKey } from './object-keys.ts';
 import {
+  boolean,
   compactDecimal,
   crc32,
   decimal,
@@ -39,6 +40,7 @@ import {
   type Manifest,
   type NeededKey,
   type Proof,
+  type RecordedScan,
 } from './types.ts';
 import { isShortfall, RESTORE_LOST_WARNING } from './backup-warnings.ts';
 
@@ -106,6 +108,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
   }),
   keyCount: optional(integer),
   leases: optional(integer),
+  scan: optional(record<RecordedScan>({ kubernetes: boolean, mayHavePatroni: boolean, bumpedHash: optional(integer) })),
   retention: optional(text),
   empty: optional(onlyTrue),
   voters: optional(integer),
@@ -193,6 +196,9 @@ export function encodeManifest(manifest: Manifest, signer?: Signer): Buffer {
   if (signer !== undefined) return signJson((signature) => encodeManifest({ ...manifest, signature }), signer);
   const sanitized = readManifest(sanitizeStrings({ ...manifest, warnings: truncateWarnings(manifest.warnings, MAX_WARNINGS - 1) }));
   let bytes = serialize(sanitized);
+  // A restore can repeat the scan, so its results are dropped first.
+  const { scan, ...withoutScan } = manifest;
+  if (bytes.length > MANIFEST_MAX_BYTES && scan !== undefined) return encodeManifest(withoutScan);
   for (let kept = sanitized.warnings.length - 1; bytes.length > MANIFEST_MAX_BYTES && kept >= 0; kept -= 1) {
     bytes = serialize({ ...sanitized, warnings: truncateWarnings(sanitized.warnings, kept) });
   }

@@ -27,6 +27,16 @@ export interface Proof {
   readonly bytes?: number;
 }
 
+/** What the integrity scan of the backup has found, so that a restore need not read the records again. */
+export interface RecordedScan {
+  /** There are keys of a Kubernetes API server. */
+  readonly kubernetes: boolean;
+  /** A key ends with `/initialize`, at some revision. Without one, there is no scope of Patroni. */
+  readonly mayHavePatroni: boolean;
+  /** HashKV after a revision bump of any size. Absent if it would have needed another pass over all records. */
+  readonly bumpedHash?: number;
+}
+
 /**
  * How a backup relates to earlier backups. `first`: there are none. `same`: old records match. `assumed`: earlier
  * backups have nothing to compare, but the IDs, revision and raft term are consistent. `unknown`: none of the old
@@ -85,6 +95,8 @@ export interface Manifest {
   readonly keyCount?: number;
   /** The number of clients' leases. Absent in imported backups and in old manifests. */
   readonly leases?: number;
+  /** Absent if the snapshot is damaged, in imported backups and in old manifests. */
+  readonly scan?: RecordedScan;
   /** The database has only records of etcd-warden's own keys. Absent in old manifests. */
   readonly empty?: true;
   /** The number of voters in the member list. */

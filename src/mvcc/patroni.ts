@@ -3,6 +3,39 @@
  *
  * Sources: is_healthiest_node() and is_lagging() in patroni/ha.py, and the key names in patroni/dcs/__init__.py, 3.0 to 5.0.
  */
+import { compareBytes } from '../boltdb/page.ts';
+
+export const INITIALIZE = Buffer.from('/initialize');
+export const FAILOVER = Buffer.from('/failover');
+export const STATUS = Buffer.from('/status');
+/** These decide an election. With their old values, Patroni promotes a node although another is ahead. */
+const LEADER_KEYS = [Buffer.from('/leader'), Buffer.from('/sync'), FAILOVER];
+
+/** Tests the key in place, because a database has millions. */
+export function endsWithName(name: Buffer, bytes: Buffer, from: number, to: number): boolean {
+  const at = to - name.length;
+  return at >= from && compareBytes(bytes, at, to, name, 0, name.length) === 0;
+}
+
+/** Returns what precedes the name, with one character for each byte. */
+export function prefixBefore(name: Buffer, bytes: Buffer, from = 0, to = bytes.length): string | undefined {
+  return endsWithName(name, bytes, from, to) ? bytes.toString('latin1', from, to - name.length) : undefined;
+}
+
+/**
+ * A scope of Patroni is a prefix whose key `initialize` has PostgreSQL's system identifier. Its upper 32 bits are the Unix
+ * time of initdb, so a flag or a counter of another application is shorter.
+ */
+export function isSystemIdentifier(value: Buffer): boolean {
+  return /^\d{19,20}$/.test(value.toString('latin1'));
+}
+
+export function isLeaderKey(scopes: Pick<ReadonlySet<string>, 'has'>, bytes: Buffer, from = 0, to = bytes.length): boolean {
+  return LEADER_KEYS.some((name) => {
+    const prefix = prefixBefore(name, bytes, from, to);
+    return prefix !== undefined && scopes.has(prefix);
+  });
+}
 
 /** The largest integer that every JSON parser keeps exact. As `optime` in the key `status`, it makes each standby think that it lags. */
 const WAIT_OPTIME = Number.MAX_SAFE_INTEGER;

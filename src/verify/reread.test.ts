@@ -108,6 +108,8 @@ describe('proving a stored backup again', () => {
   test.each<[string, ManifestFields, RegExp]>([
     ['a different revision', { revision: '999', proof: undefined }, /has revision \d+, but its manifest records 999$/],
     ['a different number of keys', { keyCount: 999 }, /has \d+ keys, but its manifest records 999$/],
+    ['a different hash after a bump', { scan: { kubernetes: false, mayHavePatroni: false, bumpedHash: 1 } }, /contradict scan.bumpedHash/],
+    ['a wrong answer about Patroni', { scan: { kubernetes: false, mayHavePatroni: true } }, /contradict scan.mayHavePatroni/],
   ])('reports a manifest with %s', async (_what, fields, reason) => {
     expect(await verify({ fields })).toMatchObject({
       outcome: 'failed',

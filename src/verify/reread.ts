@@ -29,6 +29,7 @@ import { inspectScratch } from '../inspect/scratch.ts';
 import type { IntegrityScan, IntegrityScanResult } from '../mvcc/integrity-scan/types.ts';
 import { newerSchema } from '../mvcc/schema.ts';
 import type { Store } from '../store/types.ts';
+import { findWrongField } from './recorded-scan.ts';
 
 export type VerifyLevel = 'stored' | 'content' | 'proved';
 
@@ -177,6 +178,9 @@ async function checkProof({ backup, key, context }: CopyToRead, scanResult: Inte
   if (newer !== undefined) return { level: 'content', downgrade: new WardenError('newer-schema', `cannot check the proof: ${newer}`) };
   if (manifest.keyCount !== undefined && keyCount !== manifest.keyCount)
     throw new ContentDamagedError(`${key} has ${keyCount} keys, but its manifest records ${manifest.keyCount}`);
+  // A restore relies on these fields instead of a scan.
+  const wrongField = manifest.scan && (await findWrongField(manifest.scan, scanResult, context.signal));
+  if (wrongField !== undefined) throw new HashMismatchError(`the records of ${key} contradict ${wrongField} in its manifest`);
   const unproved = (message: string): RereadResult => ({ level: 'content', downgrade: new WardenError('unproved', message), keyCount });
   if (proof === undefined)
     return unproved(

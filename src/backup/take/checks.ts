@@ -12,6 +12,7 @@ import { hex } from '../../etcd/ids.ts';
 import { RESTORE_LOST_WARNING } from '../../format/backup-warnings.ts';
 import { findLocalDataDirs, findSharedDeviceWarning, type LocalDataDir } from '../../platform/shared-device.ts';
 import { command } from '../../util/quote.ts';
+import { recordScan } from '../../verify/recorded-scan.ts';
 import type { Advice } from '../advisory.ts';
 import type { BackupFiles } from '../files/files.ts';
 import { reviewKeptKeys } from '../inventory/kept-keys.ts';
@@ -94,6 +95,9 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
   if (v2Data !== undefined) await advise(run, 'v2-data', (limited) => warnIfOnlyV2Data(run, v2Data, attempt, checks.directory, limited));
   // Only advice needs the number, so a damaged lease costs no backup.
   const leases = await countClientLeases(attempt.db, run.context.signal).catch(() => undefined);
+  // Without these results, a restore scans the records itself.
+  const scan =
+    'failure' in attempt.scanResult ? undefined : await recordScan(attempt.scanResult, run.context.signal).catch(() => undefined);
   const dataDir = await checks.dataDir;
   const storedFiles = await files?.waitForArchive();
   const kubernetes = await findKubernetesRequirements(run, attempt, files?.controlPlane, checks.directory);
@@ -103,7 +107,7 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
   const assignment = await checkRestoredData(run, historyCheck.assignment, streamed, { isIntact, isEmpty });
   const { history } = historyCheck;
   const follows = earlierGenerationIds(run.catalog, assignment.generationId);
-  return { streamed, assignment, follows, isEmpty, leases, dataDir, history, verdict, files: storedFiles, kubernetes };
+  return { streamed, assignment, follows, isEmpty, leases, scan, dataDir, history, verdict, files: storedFiles, kubernetes };
 }
 
 /** @returns the assignment, without the acceptance by a restore whose data is lost */

@@ -51,6 +51,7 @@ export interface CheckedSnapshot {
   /** No client has written to the database. */
   readonly isEmpty: boolean;
   readonly leases: number | undefined;
+  readonly scan: Manifest['scan'];
   readonly dataDir: string | undefined;
   readonly history: NonNullable<Manifest['history']>;
   readonly verdict: BackupVerdict;
@@ -70,7 +71,7 @@ export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' 
 }
 
 export function composeManifest(
-  { streamed, assignment, follows, isEmpty, leases, dataDir, history, verdict, files, kubernetes }: CheckedSnapshot,
+  { streamed, assignment, follows, isEmpty, leases, scan, dataDir, history, verdict, files, kubernetes }: CheckedSnapshot,
   facts: BackupFacts,
 ): Manifest {
   const { attempt, candidate, marks, clusterIdAtEnd } = streamed;
@@ -101,6 +102,7 @@ export function composeManifest(
     ...contentFields(head, encoded),
     ...('failure' in scanResult ? {} : { keyCount: scanResult.keyCount }),
     ...(leases === undefined ? {} : { leases }),
+    ...(scan === undefined ? {} : { scan }),
     ...(isEmpty && { empty: true }),
     ...(voters === undefined ? {} : { voters }),
     ...proofOf(verdict),

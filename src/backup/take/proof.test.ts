@@ -28,6 +28,8 @@ async function verdictOn(storageVersion: string, enabled = true): Promise<Backup
       recordCount: 1,
       kubernetes: false,
       encryptedAtRest: false,
+      mayHavePatroni: false,
+      knowsLiveRecords: true,
       hashKv: () => Promise.reject(new Error('not expected')),
     };
     return await proof.finish({

@@ -11,6 +11,7 @@ import { hashKv } from '../hash-kv.ts';
 import { type Head, readHead } from '../head.ts';
 import { keyOf } from '../key-value.ts';
 import { isKubernetesKey } from '../kubernetes.ts';
+import { endsWithName, INITIALIZE } from '../patroni.ts';
 import { openRecords, type RecordSource } from '../records.ts';
 import { mainOf, subOf } from '../revision.ts';
 import type { Scratch } from '../scratch.ts';
@@ -117,6 +118,8 @@ async function finish(file: RandomAccess, scan: PageScanner, reader: LeafReader,
     recordCount: totals.recordCount,
     kubernetes: totals.kubernetes,
     encryptedAtRest: totals.encryptedAtRest,
+    mayHavePatroni: totals.mayHavePatroni,
+    knowsLiveRecords: survivors !== undefined,
     async hashKv(memberCompactRevision, inner) {
       const compacted = Number(memberCompactRevision);
       const filtered = compacted > 0 && order.some((leaf) => leaves.firstMain(leaf) <= compacted);
@@ -195,10 +198,11 @@ interface Totals {
   readonly keyCount: number;
   readonly kubernetes: boolean;
   readonly encryptedAtRest: boolean;
+  readonly mayHavePatroni: boolean;
 }
 
 function totalsOf(leaves: LeafTable, order: Uint32Array, floor: number): Totals {
-  let [recordCount, inHistory, keyCount, kubernetes, encryptedAtRest] = [0, 0, 0, false, false];
+  let [recordCount, inHistory, keyCount, kubernetes, encryptedAtRest, mayHavePatroni] = [0, 0, 0, false, false, false];
   for (const leaf of order) {
     const size = leaves.size(leaf);
     recordCount += size;
@@ -206,8 +210,9 @@ function totalsOf(leaves: LeafTable, order: Uint32Array, floor: number): Totals 
     keyCount += leaves.creations(leaf) - leaves.tombstones(leaf);
     kubernetes ||= leaves.kubernetes(leaf);
     encryptedAtRest ||= leaves.encryptedAtRest(leaf);
+    mayHavePatroni ||= leaves.mayHavePatroni(leaf);
   }
-  return { recordCount, inHistory, keyCount, kubernetes, encryptedAtRest };
+  return { recordCount, inHistory, keyCount, kubernetes, encryptedAtRest, mayHavePatroni };
 }
 
 // Scans a snapshot by walking all records in key order. This is slower for most files, but also handles revisions beyond 2^53.
@@ -221,13 +226,15 @@ async function scanByTreeWalk(
   const source = await openRecords(db, options.signal);
   const recordCount = await checkContinuity(source, head.compactRevision, options);
   const { revision, compactionFinished } = head;
-  const kubernetes = await hasKubernetesKeys(source, options.signal);
+  const { kubernetes, mayHavePatroni } = await findApplications(source, options.signal);
   return {
     head,
     recordCount,
     keyCount: await countKeys(source, head, revision, options),
     kubernetes,
     encryptedAtRest: kubernetes,
+    mayHavePatroni,
+    knowsLiveRecords: false,
     hashKv: (compacted, signal) =>
       hashKv(source, {
         ...options,
@@ -239,13 +246,15 @@ async function scanByTreeWalk(
   };
 }
 
-async function hasKubernetesKeys(source: RecordSource, signal: AbortSignal): Promise<boolean> {
+async function findApplications(source: RecordSource, signal: AbortSignal): Promise<Pick<Totals, 'kubernetes' | 'mayHavePatroni'>> {
+  const found = { kubernetes: false, mayHavePatroni: false };
   for await (const batch of source.records({ signal }))
     for (const { value } of batch) {
       const key = keyOf(value);
-      if (isKubernetesKey(key, 0, key.length)) return true;
+      found.kubernetes ||= isKubernetesKey(key, 0, key.length);
+      found.mayHavePatroni ||= endsWithName(INITIALIZE, key, 0, key.length);
     }
-  return false;
+  return found;
 }
 
 // Computes HashKV (hash-kv.ts) from the checksums of leaves, and from those of single records where

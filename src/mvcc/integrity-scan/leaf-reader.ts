@@ -5,6 +5,7 @@
 import { BUCKET_FLAG, ELEMENT_LENGTH, HEADER_LENGTH, LEAF } from '../../boltdb/page.ts';
 import { digestBytes } from '../key-table.ts';
 import { isKubernetesKey, isEncryptedAtRest } from '../kubernetes.ts';
+import { endsWithName, INITIALIZE } from '../patroni.ts';
 
 /** The fields stored for each record, as 32-bit words. */
 export const RECORD = {
@@ -59,6 +60,8 @@ export class LeafReader {
   kubernetes = false;
   /** Whether an API server has encrypted some value. */
   encryptedAtRest = false;
+  /** Whether a key is named like the one that starts a scope of Patroni. */
+  mayHavePatroni = false;
   crc = 0;
   length = 0;
   /** {@link RECORD_WORDS} per record. */
@@ -96,6 +99,7 @@ export class LeafReader {
     this.hasBumpMarker = false;
     this.kubernetes = false;
     this.encryptedAtRest = false;
+    this.mayHavePatroni = false;
     if (view.getUint16(start + 8, littleEndian) !== LEAF) return this.#fail(0, 'it is not a leaf');
     let expected = start + HEADER_LENGTH + (count + cleared) * ELEMENT_LENGTH;
     if (count === 0 || expected > end) return this.#fail(0, 'its element table does not fit');
@@ -120,7 +124,7 @@ export class LeafReader {
     return true;
   }
 
-  #readRecord(i: number, bytes: Uint8Array, at: number, keyLength: number, end: number): boolean {
+  #readRecord(i: number, bytes: Buffer, at: number, keyLength: number, end: number): boolean {
     const tombstone = keyLength === 18 && bytes[at + 17] === 0x74;
     if ((keyLength !== 17 && !tombstone) || bytes[at + 8] !== 0x5f) return this.#fail(i, 'its key is not a revision');
     const mainHigh = readWord(bytes, at);
@@ -145,6 +149,7 @@ export class LeafReader {
     else if (this.#version === 1) this.creations += 1;
     if ((tombstone || this.#fields !== 0) && !this.#checkRecord(i, main, tombstone)) return false;
     if (!this.kubernetes && isKubernetesKey(bytes, this.#keyAt, this.#keyEnd)) this.kubernetes = true;
+    if (endsWithName(INITIALIZE, bytes, this.#keyAt, this.#keyEnd)) this.mayHavePatroni = true;
     const { records } = this;
     const to = i * RECORD_WORDS;
     digestBytes(bytes, this.#keyAt, this.#keyEnd, this.#seed, this.#digest);

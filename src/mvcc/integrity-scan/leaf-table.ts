@@ -14,6 +14,7 @@ const GAPLESS = 4;
 const BUMP_MARKER = 8;
 const KUBERNETES = 16;
 const ENCRYPTED_AT_REST = 32;
+const MAY_HAVE_PATRONI = 64;
 
 /** The columns of a chunk. `span` is the last main revision minus the first. */
 const FIELD = {
@@ -86,7 +87,8 @@ export class LeafTable {
       (leaf.gapless ? GAPLESS : 0) |
       (leaf.hasBumpMarker ? BUMP_MARKER : 0) |
       (leaf.kubernetes ? KUBERNETES : 0) |
-      (leaf.encryptedAtRest ? ENCRYPTED_AT_REST : 0);
+      (leaf.encryptedAtRest ? ENCRYPTED_AT_REST : 0) |
+      (leaf.mayHavePatroni ? MAY_HAVE_PATRONI : 0);
     this.count = index + 1;
     return index;
   }
@@ -168,6 +170,10 @@ export class LeafTable {
 
   encryptedAtRest(leaf: number): boolean {
     return (this.#get(leaf, FIELD.flags) & ENCRYPTED_AT_REST) !== 0;
+  }
+
+  mayHavePatroni(leaf: number): boolean {
+    return (this.#get(leaf, FIELD.flags) & MAY_HAVE_PATRONI) !== 0;
   }
 
   #get(leaf: number, field: number): number {

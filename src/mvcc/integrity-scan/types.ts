@@ -34,6 +34,10 @@ export interface IntegrityScanResult {
   readonly kubernetes: boolean;
   /** Whether an API server has encrypted some values. Also true if that is not known. */
   readonly encryptedAtRest: boolean;
+  /** Whether a key ends with `/initialize`, at any revision. Without one, there is no scope of Patroni. */
+  readonly mayHavePatroni: boolean;
+  /** If false, a hash for a later compact revision needs another pass over all records. */
+  readonly knowsLiveRecords: boolean;
   /**
    * Computes HashKV at the file's own revision, as a member with the given compact revision would. The compact revision
    * is at least the file's own, or -1n for a member that was never compacted. After a restore that bumped revisions, it

@@ -35,7 +35,7 @@ export interface Content {
   readonly bump: 'auto' | 'if-kubernetes' | 'none' | { readonly by: bigint };
   /** The new raft log ends at the index of the source, as with `--force-new-cluster`. It has no effect with a bump. */
   readonly keepsRaftIndex?: boolean | undefined;
-  /** `omit` drops Patroni's leader keys (database/omitted-keys.ts), and adds its markers. Undefined if that would change nothing. */
+  /** `omit` drops Patroni's leader keys (mvcc/patroni.ts), and adds its markers. Undefined if that would change nothing. */
   readonly leaderKeys?: 'omit' | 'keep' | undefined;
 }
 

@@ -368,6 +368,6 @@ export function sourceOfRecoveryPoint(
 
 /** Describes the backup as if it had been taken at the point in time. Omits the fields that the changes invalidate. */
 export function backupAt({ backup, revision }: Pick<RecoveryPoint, 'backup' | 'revision'>): Backup {
-  const { keyCount: _keyCount, proof: _proof, ...manifest } = backup.manifest;
+  const { keyCount: _keyCount, scan: _scan, proof: _proof, ...manifest } = backup.manifest;
   return { ...backup, proof: undefined, manifest: { ...manifest, revision: String(revision) } };
 }

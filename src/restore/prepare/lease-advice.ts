@@ -1,17 +1,18 @@
 /** Says what a restore does with leader keys, and warns of the other keys that return with a lease. Pure. */
-import { PatroniScopes, type ScopeKey, scopeKeyOf, type WaitMarker } from '../../mvcc/patroni.ts';
-import { command, operands } from '../../util/quote.ts';
-import { count, plural } from '../../util/words.ts';
 import {
   FAILOVER,
   INITIALIZE,
   isLeaderKey,
   isSystemIdentifier,
-  KeySample,
-  keysText,
-  LEADER_KEYS_ON_SCREEN,
+  PatroniScopes,
   prefixBefore,
-} from '../build/database/omitted-keys.ts';
+  type ScopeKey,
+  scopeKeyOf,
+  type WaitMarker,
+} from '../../mvcc/patroni.ts';
+import { command, operands } from '../../util/quote.ts';
+import { count, plural } from '../../util/words.ts';
+import { KeySample, keysText, LEADER_KEYS_ON_SCREEN } from '../build/database/omitted-keys.ts';
 import type { Content } from '../build/types.ts';
 
 const RISK = 'Patroni can promote a node that lacks committed transactions';

@@ -2,7 +2,7 @@
 import type { JobContext } from '../../context.ts';
 import { ownKeys } from '../../etcd/kv/own-keys.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import { INITIALIZE } from '../build/database/omitted-keys.ts';
+import { INITIALIZE } from '../../mvcc/patroni.ts';
 import { hasPrefixes, isWanted } from '../build/database/records.ts';
 import type { Survivor } from '../from-member/survivor.ts';
 import { adviceWithoutSearch, FoundKeys, type LeaseAdvice, type LeaseRequest } from './lease-advice.ts';

@@ -15,7 +15,7 @@ import { readHead } from '../../mvcc/head.ts';
 import type { RecoveryPointInputs } from '../changes/database.ts';
 import type { RecoveryPoint } from '../changes/recovery-point.ts';
 import { openRecoveryPoint, type OpenedRecoveryPoint } from '../changes/open.ts';
-import { prefixBefore } from '../build/database/omitted-keys.ts';
+import { prefixBefore } from '../../mvcc/patroni.ts';
 import { readAhead } from '../build/database/build.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
 

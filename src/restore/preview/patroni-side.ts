@@ -1,8 +1,7 @@
 /** Shows the keys of Patroni to a preview as the restore writes them. */
 import type { DiffSide } from '../../inspect/diff.ts';
 import { isInRange } from '../../inspect/range.ts';
-import type { WaitMarker } from '../../mvcc/patroni.ts';
-import { isLeaderKey } from '../build/database/omitted-keys.ts';
+import { isLeaderKey, type WaitMarker } from '../../mvcc/patroni.ts';
 import type { PatroniChanges } from '../prepare/lease-advice.ts';
 import type { PreviewKey } from './compare.ts';
 

@@ -1,43 +1,11 @@
-/** Recognizes the leader keys that a restore omits, and samples keys for its report. */
-import { compareBytes } from '../../../boltdb/page.ts';
+/** Samples the keys that a restore omits or marks, and names them in its report. */
 import { displayKey } from '../../../inspect/display/text.ts';
 import { plural, shortList } from '../../../util/words.ts';
-
-// Recognizes the leader keys that a restore omits: those that decide an election of Patroni. With their old values, it
-// promotes a node although another is ahead. Pure.
-//
-// Source: is_healthiest_node() in patroni/ha.py, and the key names in patroni/dcs/__init__.py, 3.0 to 4.1.
-
-export const INITIALIZE = Buffer.from('/initialize');
-export const FAILOVER = Buffer.from('/failover');
-export const STATUS = Buffer.from('/status');
-const LEADER_KEYS = [Buffer.from('/leader'), Buffer.from('/sync'), FAILOVER];
 
 /** A screen names this many leader keys. */
 export const LEADER_KEYS_ON_SCREEN = 20;
 /** JSON names this many. */
 export const MAX_LEADER_KEYS = 1000;
-
-/** Returns what precedes the name, with one character for each byte. Tests the key in place, because a database has millions. */
-export function prefixBefore(name: Buffer, bytes: Buffer, from = 0, to = bytes.length): string | undefined {
-  const at = to - name.length;
-  return at >= from && compareBytes(bytes, at, to, name, 0, name.length) === 0 ? bytes.toString('latin1', from, at) : undefined;
-}
-
-/**
- * A scope of Patroni is a prefix whose key `initialize` has PostgreSQL's system identifier. Its upper 32 bits are the Unix
- * time of initdb, so a flag or a counter of another application is shorter.
- */
-export function isSystemIdentifier(value: Buffer): boolean {
-  return /^\d{19,20}$/.test(value.toString('latin1'));
-}
-
-export function isLeaderKey(scopes: Pick<ReadonlySet<string>, 'has'>, bytes: Buffer, from = 0, to = bytes.length): boolean {
-  return LEADER_KEYS.some((name) => {
-    const prefix = prefixBefore(name, bytes, from, to);
-    return prefix !== undefined && scopes.has(prefix);
-  });
-}
 
 interface BuiltKeys {
   readonly omittedLeaderKeys?: KeySample;

@@ -7,13 +7,13 @@ import type { ScannedLeaf, LeafGroup } from '../../../mvcc/integrity-scan/types.
 import { keyOf, parseKeyValue } from '../../../mvcc/key-value.ts';
 import { isKubernetesKey } from '../../../mvcc/kubernetes.ts';
 import { readLeaseIds } from '../../../mvcc/leases.ts';
-import { PatroniScopes } from '../../../mvcc/patroni.ts';
+import { INITIALIZE, isLeaderKey, isSystemIdentifier, PatroniScopes, prefixBefore, STATUS } from '../../../mvcc/patroni.ts';
 import { openRecords, type RawRecord } from '../../../mvcc/records.ts';
 import { isTombstone, mainOf } from '../../../mvcc/revision.ts';
 import { liveRecords, requireRevision } from '../../../mvcc/state.ts';
 import { release } from '../../../store/release-buffer.ts';
 import { buildMarkerRecords } from './markers.ts';
-import { INITIALIZE, isLeaderKey, isSystemIdentifier, KeySample, MAX_LEADER_KEYS, prefixBefore, STATUS } from './omitted-keys.ts';
+import { KeySample, MAX_LEADER_KEYS } from './omitted-keys.ts';
 import type { Content } from '../types.ts';
 import { HOST_ORDER } from './file.ts';
 import { mustCompact } from './revision-bump.ts';
