@@ -25,11 +25,14 @@ export interface CommandEntry {
  * `run` imports the implementation lazily.
  */
 export interface CommandDefinition<Own extends Flags = Flags> {
-  /** Paragraphs, separated by line breaks. The help shows the first one above the examples. */
+  /** Paragraphs, separated by line breaks. The first one is the purpose, and `-h` shows no other. */
   readonly description: string;
   /** Only the codes with a special meaning. `etcd-warden --help` lists the general ones. */
   readonly exitCodes?: Readonly<Record<number, string>>;
+  /** The most common come first, because `-h` shows only four. */
   readonly examples: readonly (readonly [command: string, comment: string])[];
+  /** The flags that most people need, without dashes. `-h` shows them in this order. */
+  readonly mainFlags?: readonly string[];
   /** The allowed values of the first argument. */
   readonly choices?: readonly string[];
   readonly options?: Own;

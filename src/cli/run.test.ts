@@ -224,6 +224,21 @@ describe('help', () => {
     }
   });
 
+  test.each([[], ...COMMANDS.map(({ name }) => [name])])('of -h fits 40 lines of 80 columns: %s', async (...command) => {
+    const { code, printed } = await call([...command, '-h'], {}, 80);
+    const lines = printed.join('\n').split('\n');
+    const rows = lines.reduce((sum, line) => sum + Math.max(1, Math.ceil(line.length / 80)), 0);
+    expect(code).toBe(0);
+    expect(lines).toContain('Examples:');
+    expect(rows).toBeLessThanOrEqual(40);
+  });
+
+  test.each(COMMANDS.map(({ name, load }) => [name, load] as const))('of %s -h has its main flags', async (name, load) => {
+    const { mainFlags = [] } = (await load()).definition;
+    const shown = (await call([name, '-h'])).printed.join('\n').matchAll(/^ {2}(?:-\w, )?--([\w-]+)/gm);
+    expect(Array.from(shown, ([, flag]) => flag)).toEqual(mainFlags);
+  });
+
   test('is wrapped at 40 columns, except for the examples', async () => {
     for (const args of [['--help'], ...COMMANDS.map(({ name }) => [name, '--help'])]) {
       const { printed } = await call(args, {}, 40);

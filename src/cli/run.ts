@@ -8,7 +8,7 @@ import type { AdaptedArgs } from './args.ts';
 import type { NamedCommand } from './command.ts';
 import { COMMAND_GROUPS, COMMANDS } from './commands.ts';
 import { adviceForCommand, adviceForExtraArgument, adviceForFlag } from './foreign-syntax.ts';
-import { commandHelp, programHelp } from './help/text.ts';
+import { briefCommandHelp, briefProgramHelp, commandHelp, programHelp } from './help/text.ts';
 import { type CliEnvironment, type Options, requestOf, withoutOwnFlags } from './lifecycle/request.ts';
 import { runCommand } from './lifecycle/run-command.ts';
 import { describeFailure, printFailure } from './output/failure.ts';
@@ -115,10 +115,12 @@ const HELP_WIDTH = 100;
 /** @param argv only the commands named in these arguments get their help and flags, because loading all commands is slow */
 export async function buildProgram(output: Output, dispatch: Dispatch, argv: readonly string[]): Promise<Command> {
   const width = Math.min(output.width, HELP_WIDTH);
+  const isBrief = argv.length === 0 || (argv.includes('-h') && !argv.includes('--help'));
+  const [helpOfProgram, helpOfCommand] = isBrief ? [briefProgramHelp, briefCommandHelp] : [programHelp, commandHelp];
   const program = new Command('etcd-warden')
     .version(version, '-V, --version')
     .exitOverride()
-    .configureHelp({ formatHelp: () => render(programHelp(COMMAND_GROUPS), width) })
+    .configureHelp({ formatHelp: () => render(helpOfProgram(COMMAND_GROUPS), width) })
     // runCli prints the errors.
     .configureOutput({
       writeOut: (text) => output.out(text.trimEnd()),
@@ -137,7 +139,7 @@ export async function buildProgram(output: Output, dispatch: Dispatch, argv: rea
       if (repeatable) option.argParser((value: string, previous: readonly string[] | undefined) => [...(previous ?? []), value]);
       command.addOption(option.hideHelp(heading === undefined));
     }
-    command.configureHelp({ formatHelp: () => render(commandHelp(usage, definition, flags), width) });
+    command.configureHelp({ formatHelp: () => render(helpOfCommand(usage, named, flags), width) });
     command.action(() => dispatch(named, command.args, command.opts()));
   }
   return program;

@@ -134,7 +134,7 @@ function introduction(common: readonly ShownOption[]): string[] {
     '',
     '    etcd-warden COMMAND [ARGUMENT] [OPTIONS]',
     '',
-    '`etcd-warden COMMAND --help` shows the examples and flags of a command. Every command accepts the options below. Without a configuration file, all flags in [configuration.md](configuration.md) work too.',
+    '`etcd-warden COMMAND -h` shows the examples and main flags of a command on one screen, and `--help` shows all. Every command accepts the options below. Without a configuration file, all flags in [configuration.md](configuration.md) work too.',
     '',
     '* Results go to standard output; progress, warnings and errors to standard error. `--json` prints exactly one document, also after a failure ([json.md](json.md)).',
     '* Ctrl-C or SIGTERM stops a command gracefully, with exit code 130. A second signal terminates it immediately.',

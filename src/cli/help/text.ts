@@ -1,5 +1,5 @@
-/** Formats `--help`: examples first, then commands or flags in groups. */
-import type { CommandDefinition, CommandEntry } from '../command.ts';
+/** Formats the help: examples first, then commands or flags. `-h` fits one screen, and `--help` has everything. */
+import type { CommandDefinition, CommandEntry, NamedCommand } from '../command.ts';
 import { fields, indented, render, type Text, verbatim } from '../output/text.ts';
 import type { CommandFlag } from './flags.ts';
 
@@ -31,7 +31,8 @@ const NEXT = [
   ['etcd-warden init', 'on a new host'],
   ['etcd-warden doctor', 'if etcd has a problem'],
   ['etcd-warden recover', 'if etcd has lost its quorum or its data'],
-  ['etcd-warden COMMAND --help', 'examples and flags of a command; also -h'],
+  ['etcd-warden COMMAND -h', 'examples and main flags of a command'],
+  ['etcd-warden COMMAND --help', 'all its flags and exit codes'],
   ['etcd-warden --version', 'the version; also -V'],
 ] as const;
 
@@ -40,45 +41,95 @@ const MORE = [
   ['etcd-warden --help', 'all commands, and the general exit codes'],
 ] as const;
 
+const BRIEF_MORE = [
+  ['etcd-warden COMMAND -h', 'examples and main flags of a command'],
+  ['etcd-warden --help', 'what each command does, and the exit codes'],
+] as const;
+
 /** With fewer columns for a description, it goes below its name. */
 const MIN_DESCRIPTION_WIDTH = 24;
 
-export function programHelp(groups: Readonly<Record<string, readonly CommandEntry[]>>): Text {
-  const [first, ...others] = Object.entries(groups).map(([heading, commands]) =>
-    section(heading, rows(commands.flatMap(({ name, summary, hidden }) => (hidden === true ? [] : [[name.padEnd(14), summary]])))),
-  );
+const BRIEF_EXAMPLES = 4;
+
+type CommandGroup = readonly [heading: string, commands: readonly CommandEntry[]];
+type CommandGroups = Readonly<Record<string, readonly CommandEntry[]>>;
+
+export function programHelp(groups: CommandGroups): Text {
+  const [first, ...others] = shownGroupsOf(groups);
   return [
-    'etcd-warden backs up, restores and maintains etcd clusters.',
-    '',
-    'Usage: etcd-warden COMMAND [ARGUMENTS] [FLAGS]',
-    first,
-    examplesText(EXAMPLES),
-    others,
+    introductionText(first!),
+    others.map(groupText),
     section('Exit codes:', fields(Object.entries(EXIT_CODES))),
     // After a long help, a terminal shows only the end.
     section('Next:', rows(NEXT)),
   ];
 }
 
+export function briefProgramHelp(groups: CommandGroups): Text {
+  const [first, ...others] = shownGroupsOf(groups);
+  const names = others.map(([heading, commands]) => [heading, commands.map(({ name }) => name).join(', ')] as const);
+  return [introductionText(first!), section('Other commands:', rows(names)), section('More:', rows(BRIEF_MORE))];
+}
+
+function shownGroupsOf(groups: CommandGroups): CommandGroup[] {
+  return Object.entries(groups).map(([heading, commands]) => [heading, commands.filter(({ hidden }) => hidden !== true)]);
+}
+
+function introductionText(first: CommandGroup): Text {
+  return [
+    'etcd-warden backs up, restores and maintains etcd clusters.',
+    '',
+    'Usage: etcd-warden COMMAND [ARGUMENTS] [FLAGS]',
+    groupText(first),
+    examplesText(EXAMPLES),
+  ];
+}
+
+function groupText([heading, commands]: CommandGroup): Text {
+  return section(heading, rows(commands.map(({ name, summary }) => [name.padEnd(14), summary])));
+}
+
 export function commandHelp(usage: string, { description, examples, exitCodes }: CommandDefinition, flags: readonly CommandFlag[]): Text {
   const [summary, ...details] = description.split('\n');
   const groups = Map.groupBy(flags, ({ heading }) => heading);
-  const rowsOf = (group: readonly CommandFlag[]): Text => rows(group.map(({ option, describe }) => [option.flags, describe()]));
   return [
     summary,
     '',
     `Usage: etcd-warden ${usage} [FLAGS]`,
     examplesText(examples),
     details.map((paragraph) => ['', paragraph]),
-    Array.from(groups, ([heading, group]) => heading !== undefined && section(heading, rowsOf(group))),
+    Array.from(groups, ([heading, group]) => heading !== undefined && section(heading, flagsText(group))),
     exitCodes && section('Exit codes:', fields(Object.entries(exitCodes))),
     section('More:', rows(MORE)),
   ];
 }
 
+export function briefCommandHelp(usage: string, command: NamedCommand, flags: readonly CommandFlag[]): Text {
+  const { name, description, examples, mainFlags = [] } = command;
+  const shown = mainFlags.flatMap((main) => flags.filter(({ option }) => option.name() === main));
+  return [
+    description.split('\n')[0],
+    '',
+    `Usage: etcd-warden ${usage} [FLAGS]`,
+    examplesText(examples.slice(0, BRIEF_EXAMPLES)),
+    shown.length > 0 && section('Main flags:', flagsText(shown)),
+    '',
+    `All flags and details: etcd-warden ${name} --help`,
+  ];
+}
+
+function flagsText(flags: readonly CommandFlag[]): Text {
+  return rows(flags.map(({ option, describe }) => [option.flags, describe()]));
+}
+
 function examplesText(examples: CommandDefinition['examples']): Text {
-  const lines = examples.map(([line, comment]) => [`# ${comment}`, verbatim(line)]);
+  const lines = examples.map(([line, comment]) => [commentText(comment), verbatim(line)]);
   return section('Examples:', lines);
+}
+
+/** Each line starts with `#`, so that a shell accepts the whole block. */
+function commentText(comment: string): Text {
+  return (width) => render(comment, width - 2).replaceAll(/^/gm, '# ');
 }
 
 function rows(entries: readonly (readonly [name: string, description: string])[]): Text {

@@ -33,7 +33,12 @@ const CALL_FLAGS: readonly { name: string; argument?: string; description: strin
     description: 'the cluster, if the configuration file or the store has several',
   },
   { name: 'from', argument: 'store', description: `the store: a configured name, ${STORE_ADDRESSES}`, repeatable: true },
-  { name: 'to', argument: 'store', description: `the store to write to: a configured name, ${STORE_ADDRESSES}`, repeatable: true },
+  {
+    name: 'to',
+    argument: 'store',
+    description: `the store to write to: a configured name, ${STORE_ADDRESSES}; can be repeated`,
+    repeatable: true,
+  },
   { name: 'include-deleted', description: 'also read deleted and overwritten backups that a store keeps as old versions' },
 ];
 

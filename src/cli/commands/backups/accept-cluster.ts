@@ -8,12 +8,13 @@ import { clusterOf } from '../../../store/stores.ts';
 
 export const definition = defineCommand({
   description:
-    'After another tool has rebuilt or restored a cluster, its backups start a new generation. The daemon then reports a problem and stops pruning older backups.\nThis command accepts the running cluster, the newest generation, and backups that may belong to a different cluster than the backups before them. The newest verified backup of each earlier generation is kept until you run `release`.\nClusters restored with `etcd-warden restore` are accepted automatically.\nIf the newest backup is of an emptied cluster that has been restored since, the command is refused: use `backup --accept-cluster`.\nIf a recovery is contested, this command decides for the cluster at the endpoints, and supersedes the other. That needs no store.\nThe command first shows the writes that it gives up, and where they remain. It does not prompt: use --dry-run to see them.',
+    'Accepts a rebuilt or restored cluster, so that its backups count. After another tool has rebuilt or restored a cluster, its backups start a new generation. The daemon then reports a problem and stops pruning older backups.\nThis command accepts the running cluster, the newest generation, and backups that may belong to a different cluster than the backups before them. The newest verified backup of each earlier generation is kept until you run `release`.\nClusters restored with `etcd-warden restore` are accepted automatically.\nIf the newest backup is of an emptied cluster that has been restored since, the command is refused: use `backup --accept-cluster`.\nIf a recovery is contested, this command decides for the cluster at the endpoints, and supersedes the other. That needs no store.\nThe command first shows the writes that it gives up, and where they remain. It does not prompt: use --dry-run to see them.',
   exitCodes: FACT_EXIT_CODES,
   examples: [
     ['etcd-warden accept-cluster --cluster prod --reason "restored on 22 November"', 'the stores record the reason'],
     ['etcd-warden accept-cluster --voters 1', 'a recovered cluster stays at one member'],
   ],
+  mainFlags: ['reason', 'dry-run', 'cluster-id', 'voters', 'cluster'],
   options: [
     REASON,
     CLUSTER_ID,

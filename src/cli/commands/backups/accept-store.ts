@@ -5,11 +5,12 @@ import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
   description:
-    "The state directory records which backups a local store contained. If they disappear, and the directory is missing or may be on another file system, the disk is probably not mounted. Backups to this store then fail with `store-missing` instead of filling the disk under the mount point.\nUse this command only if the store is meant to be empty, for example on a new disk. It deletes nothing. If the directory contains backups, the command only clears the warning about other backups under the mount point.\nSTORE is a store name from the configuration, or a path. The command must use the daemon's state directory: the error message shows the full command.",
+    "Accepts that a local store is empty. The state directory records which backups a local store contained. If they disappear, and the directory is missing or may be on another file system, the disk is probably not mounted. Backups to this store then fail with `store-missing` instead of filling the disk under the mount point.\nUse this command only if the store is meant to be empty, for example on a new disk. It deletes nothing. If the directory contains backups, the command only clears the warning about other backups under the mount point.\nSTORE is a store name from the configuration, or a path. The command must use the daemon's state directory: the error message shows the full command.",
   examples: [
     ['etcd-warden accept-store /var/backups/etcd', 'after the disk was replaced'],
     ['etcd-warden accept-store local --config /etc/etcd-warden/config.yaml', 'a configured store'],
   ],
+  mainFlags: ['config', 'cluster'],
   shows: ['state-dir'],
   hasSideEffects: true,
   async run({ arguments: [name = ''], loaded: { config }, context }) {

@@ -60,6 +60,7 @@ export const definition = defineCommand({
     ['etcd-warden backup --to s3://bucket/prefix --label before-upgrade', 'to S3, with the standard AWS credentials'],
     ['etcd-warden backup --cluster prod --prune', 'with a configuration file; then remove old backups'],
   ],
+  mainFlags: ['to', 'endpoints', 'cacert', 'cert', 'key', 'recipients', 'label', 'prune', 'cluster'],
   options: FLAGS,
   shows: [
     'to',

@@ -19,6 +19,7 @@ export const definition = defineCommand({
     ['etcd-warden copy --missing --to s3 --config /etc/etcd-warden/config.yaml', 'every backup that the store named s3 lacks'],
     ['etcd-warden copy latest --from /var/backups/etcd --to s3://bucket/prefix', 'without a configuration file'],
   ],
+  mainFlags: ['missing', 'from', 'to', 'cluster'],
   options: [
     ['--missing', 'copy every backup that the destination lacks'],
     ['--accept-less-protection', 'also copy unencrypted backups and changes of a cluster that encrypts'],

@@ -7,6 +7,7 @@ export const definition = defineCommand({
   description: 'Deletes one backup. Like `prune`, this command refuses to delete held backups and the last verified backup of a store.',
   exitCodes: { 3: 'a store has failed, or does not allow the deletion yet (Object Lock)', 14: 'refused: the backup is protected' },
   examples: [['etcd-warden delete 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
+  mainFlags: ['dry-run', 'store', 'from', 'cluster'],
   options: [
     ['--store <name>', 'delete the backup only from this store'],
     ['--dry-run', 'show which backup would be deleted, and from which stores'],

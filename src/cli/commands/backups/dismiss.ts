@@ -18,6 +18,7 @@ export const definition = defineCommand({
   examples: [
     ['etcd-warden dismiss payments --reason "moved to another region"', 'takes effect within 15 minutes, or when the daemons reload'],
   ],
+  mainFlags: ['reason', 'from'],
   options: [['--reason <text>', 'why the cluster was decommissioned']],
   hasSideEffects: true,
   async run(invocation) {

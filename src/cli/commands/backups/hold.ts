@@ -11,6 +11,7 @@ export const definition = defineCommand({
     'Protects a backup from pruning and deletion until you run `release`, regardless of the retention rules. The hold is recorded in the stores, so it applies to every daemon.',
   exitCodes: { 3: `${FACT_EXIT_CODES[3]}; or every store that has the backup will expire it` },
   examples: [['etcd-warden hold latest --reason "before upgrade to 3.6"', '`list` shows the reason']],
+  mainFlags: ['reason', 'from', 'cluster'],
   options: [['--reason <text>', 'why the backup must be kept']],
   hasSideEffects: true,
   run: async (invocation) =>

@@ -23,6 +23,7 @@ export const definition = defineCommand({
     ['etcd-warden import ./snapshot.db --cluster prod', 'to the stores of a configured cluster'],
     ['etcd-warden import /var/lib/rancher/rke2/server/db/snapshots/etcd-snapshot-a --to /var/backups/etcd', 'without a configuration file'],
   ],
+  mainFlags: ['to', 'time', 'label', 'recipients', 'cluster'],
   options: [
     ['--time <time>', 'when the snapshot was taken (single file only)'],
     ['--label <text>', 'text to store with each backup'],

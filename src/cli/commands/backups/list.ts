@@ -58,6 +58,7 @@ export const definition = defineCommand({
     ['etcd-warden list --cluster prod --json', 'for scripts'],
     ['etcd-warden list --cronjob shop/etcd-warden', 'on any host with kubectl: a temporary pod reads the stores of this CronJob'],
   ],
+  mainFlags: ['from', 's3-endpoint', 'cronjob', 'cluster', 'json'],
   options: LIST_FLAGS,
   shows: ['include-deleted'],
   ignoresConfig: (_, options) => usesKubectl(options),

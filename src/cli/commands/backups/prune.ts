@@ -24,6 +24,7 @@ export const definition = defineCommand({
     ['etcd-warden prune --dry-run', 'show the reasons without removing anything'],
     [`etcd-warden prune --from /srv/backups ${RECOMMENDED_FLAGS}`, 'without a configuration file'],
   ],
+  mainFlags: ['dry-run', 'yes', 'from', 'keep-within', 'keep-daily', 'keep-weekly', 'keep-monthly', 'cluster'],
   options: [
     ['--dry-run', 'only show what would be removed'],
     ['--yes', 'has no effect, because prune does not prompt'],

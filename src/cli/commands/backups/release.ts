@@ -13,6 +13,7 @@ export const definition = defineCommand({
     'Releases a hold, so that the retention rules apply to the backup again. If it is the newest verified backup of an earlier generation, or of the imported backups, new backups then displace those too.',
   exitCodes: FACT_EXIT_CODES,
   examples: [['etcd-warden release 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
+  mainFlags: ['from', 'cluster'],
   hasSideEffects: true,
   run: async (invocation) =>
     withCatalog(invocation, async ({ stores, catalog }) => {

@@ -9,6 +9,7 @@ export const definition = defineCommand({
     ['etcd-warden report --from s3://bucket/etcd --since 2026-01-01', 'on any host, without a configuration file'],
     ['etcd-warden report --since 1y --json', 'every run, for an auditor'],
   ],
+  mainFlags: ['since', 'until', 'strict', 'from', 'cluster', 'json'],
   options: REPORT_FLAGS,
   // The record of one cluster can take 100 MiB. Under --strict, a cluster without backups would always fail.
   allClusters: (_, { strict }) => ({ load: 'heavy', output: 'overview', verdicts: VERDICT_LABELS, ...(strict && { needsBackups: true }) }),

@@ -8,6 +8,7 @@ import { defineCommand } from '../../command.ts';
 export const definition = defineCommand({
   description: 'Shows everything that is known about a backup: its manifest, copies, checks and holds.',
   examples: [['etcd-warden show latest --from s3://bucket/prefix', 'the newest backup']],
+  mainFlags: ['from', 'cluster', 'json'],
   run: async (invocation) =>
     withCatalog(invocation, async ({ stores, catalog }) => {
       let backup = findBackup(catalog, invocation.arguments[0]!);

@@ -19,6 +19,7 @@ export const definition = defineCommand({
     ['etcd-warden sign --cluster prod', 'with a new signing key: lists the older backups and asks for confirmation'],
     ['etcd-warden sign 20261122T100000123Z-k3f9qa', 'sign one backup'],
   ],
+  mainFlags: ['signing-key-file', 'dry-run', 'yes', 'from', 'cluster'],
   options: [['--dry-run', 'only show which backups would be signed'], YES],
   shows: ['signing-key-file', 'signing-trusted'],
   hasSideEffects: true,

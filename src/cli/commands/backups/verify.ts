@@ -34,7 +34,7 @@ const FLAGS = [
 type VerifyInvocation = Invocation<typeof FLAGS>;
 
 export const definition = defineCommand({
-  description: `Re-reads backups from their stores, verifies them, and records the result in the stores. There are three levels:\nstored: checks the checksum of the stored file. This needs no encryption key.\ncontent: also checks the checksum of the decrypted and decompressed snapshot.\nproved: also checks every page and record of the database, and compares its hash (HashKV) with the hash that members reported when the backup was taken. Without a recorded hash, the result is \`content\`.\nWithout an ID, the command also verifies the change log and its base backups. Damaged segments are marked, and no longer count for the recovery window.\nID can also be a file, such as ./snapshot.db.\n${COVERS_ALL_CLUSTERS} A backup ID needs its cluster.`,
+  description: `Re-reads backups from their stores, verifies them, and records the result in the stores.\nThere are three levels:\nstored: checks the checksum of the stored file. This needs no encryption key.\ncontent: also checks the checksum of the decrypted and decompressed snapshot.\nproved: also checks every page and record of the database, and compares its hash (HashKV) with the hash that members reported when the backup was taken. Without a recorded hash, the result is \`content\`.\nWithout an ID, the command also verifies the change log and its base backups. Damaged segments are marked, and no longer count for the recovery window.\nID can also be a file, such as ./snapshot.db.\n${COVERS_ALL_CLUSTERS} A backup ID needs its cluster.`,
   exitCodes: {
     1: 'not verified, not verified on every store, or not verified to the level that --level requires',
     12: 'the key for encrypted backups is wrong, or missing even though --level needs it; only the stored bytes were checked',
@@ -45,6 +45,7 @@ export const definition = defineCommand({
     ['etcd-warden verify --all --level stored --store s3', 'every backup on one store, without an encryption key'],
     ['etcd-warden verify ./snapshot.db', 'an etcdctl snapshot'],
   ],
+  mainFlags: ['latest', 'all', 'store', 'level', 'from', 'identity-file', 'cluster'],
   options: FLAGS,
   shows: ['identity-file'],
   hasSideEffects: true,

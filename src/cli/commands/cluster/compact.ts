@@ -13,6 +13,7 @@ export const definition = defineCommand({
     ['etcd-warden compact --keep 10000 --endpoints 127.0.0.1:2379', 'keep the newest 10000 revisions'],
     ['etcd-warden compact --keep 10m --dry-run', 'show the plan for keeping 10 minutes of history'],
   ],
+  mainFlags: ['keep', 'dry-run', 'yes', 'endpoints', 'cluster'],
   options: [['--keep <history>', 'number of revisions to keep, or a duration such as 10m (default: --keep-history)'], DRY_RUN, YES],
   shows: ['metrics-url', 'quota'],
   hasSideEffects: true,

@@ -13,6 +13,7 @@ export const definition = defineCommand({
     ['etcd-warden defrag --all --yes', 'defragment every voter; under NOSPACE, perform the full recovery'],
     ['etcd-warden defrag --all --yes --degraded', 'recover from NOSPACE while a member is down'],
   ],
+  mainFlags: ['all', 'member', 'degraded', 'dry-run', 'yes', 'endpoints', 'cluster'],
   options: [
     ['--member <name...>', 'defragment this member (name, ID or endpoint); can be repeated'],
     ['--all', 'defragment every voter'],

@@ -10,6 +10,7 @@ export const definition = defineCommand({
     ['etcd-warden disarm --endpoints 127.0.0.1:2379', 'after `defrag`'],
     ['etcd-warden disarm --dry-run', 'show what prevents disarming'],
   ],
+  mainFlags: ['dry-run', 'yes', 'endpoints', 'cluster'],
   options: [DRY_RUN, YES],
   shows: ['metrics-url', 'quota', 'quota-share'],
   hasSideEffects: true,

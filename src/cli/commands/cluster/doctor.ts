@@ -13,6 +13,7 @@ export const definition = defineCommand({
     ['etcd-warden doctor --log etcd.log', 'explain the leader elections in an etcd log'],
     ['etcd-warden doctor --upgrade 3.6', 'before an etcd upgrade'],
   ],
+  mainFlags: ['log', 'upgrade', 'strict', 'endpoints', 'from', 'cluster', 'json'],
   options: DOCTOR_FLAGS,
   // Its test of a store writes an object.
   createsStores: () => true,

@@ -10,6 +10,7 @@ export const definition = defineCommand({
     ['etcd-warden maintain --endpoints 127.0.0.1:2379', 'every ten minutes, from a timer'],
     ['etcd-warden maintain --dry-run', 'show what is due'],
   ],
+  mainFlags: ['dry-run', 'endpoints', 'keep-history', 'maintenance-window', 'cluster'],
   options: [DRY_RUN, TERMINATION_MESSAGE],
   shows: ['metrics-url', 'quota', 'keep-history', 'allow-single-member', 'maintenance-window', 'time-zone'],
   hasSideEffects: true,

@@ -13,6 +13,7 @@ export const definition = defineCommand({
     ['etcd-warden status --endpoints 127.0.0.1:2379 --from /var/backups/etcd', 'without a configuration file'],
     ['etcd-warden status --endpoints 127.0.0.1:2379 --cluster-only', 'show only the cluster'],
   ],
+  mainFlags: ['endpoints', 'from', 'cluster-only', 'cluster', 'json'],
   options: STATUS_FLAGS,
   allClusters: (_, { watched }) => (watched === true ? undefined : { load: 'light', output: 'overview' }),
   run: async (invocation) => (await import('../../status/status.ts')).status(invocation),

@@ -18,7 +18,7 @@ type ConfigInvocation = Invocation<typeof FLAGS>;
 
 export const definition = defineCommand({
   description:
-    'Validates, prints or documents the configuration.\ncheck: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.\nEvery command accepts the flags below, and warns about those that it does not act on. With a configuration file, set the options of clusters and stores in that file; `config docs` has their names.',
+    'Validates, prints or documents the configuration. ACTION is check, print or docs.\ncheck: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.\nEvery command accepts the flags below, and warns about those that it does not act on. With a configuration file, set the options of clusters and stores in that file; `config docs` has their names.',
   exitCodes: {
     1: 'with --connect: a store failed the test, or the installed service could not start or could not write',
     2: 'the configuration has errors',
@@ -28,6 +28,7 @@ export const definition = defineCommand({
     ['etcd-warden config check --connect', 'also test each store; as root, from the installed service too'],
     ['etcd-warden config print', 'find out where a value comes from'],
   ],
+  mainFlags: ['connect', 'config', 'cluster'],
   shows: 'all',
   choices: ['check', 'print', 'docs'],
   options: FLAGS,

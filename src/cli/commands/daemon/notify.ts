@@ -9,6 +9,7 @@ export const definition = defineCommand({
     'Sends a test notification to each receiver in the `notify` section of the configuration. The daemon, `run --once` and `backup` report problems to these receivers (docs/guides/monitoring.md).\nA receiver must have a certificate that this host trusts. For a private CA, set the environment variable NODE_EXTRA_CA_CERTS to its PEM file.',
   exitCodes: { 1: 'a receiver did not accept the notification, or the service of this host or pod would not reach it' },
   examples: [['etcd-warden notify test', 'after changing a receiver']],
+  mainFlags: ['config'],
   choices: ['test'],
   shows: RECEIVER_FLAGS,
   async run({ loaded, context, inPod = false }) {

@@ -45,6 +45,7 @@ export const definition = defineCommand({
     ['etcd-warden run --config /etc/etcd-warden/config.yaml', 'as in the systemd unit'],
     [`etcd-warden run --once --to /srv/backups ${RECOMMENDED_FLAGS}`, 'from a timer or a CronJob'],
   ],
+  mainFlags: ['config', 'once', 'to', 'endpoints', 'schedule', 'changes-keep', 'no-maintenance', 'http-listen'],
   options: ONCE_FLAGS,
   shows: [
     'to',

@@ -11,6 +11,7 @@ export const definition = defineCommand({
     ['etcd-warden changes --since 1d configmaps -n shop', 'Kubernetes objects; omit the kind for the whole namespace'],
     ['etcd-warden changes --summary --since 1h', 'find the heaviest writers'],
   ],
+  mainFlags: ['since', 'values', 'summary', 'namespace', 'limit', 'from', 'cluster'],
   options: CHANGES_FLAGS,
   shows: ['identity-file'],
   findsLocalEtcd: (_, { summary }) => summary === true,

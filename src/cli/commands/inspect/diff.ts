@@ -12,6 +12,7 @@ export const definition = defineCommand({
     ['etcd-warden diff latest live -n shop', 'changed fields of objects in a namespace'],
     ['etcd-warden diff latest live --values', 'changes since the newest backup, line by line'],
   ],
+  mainFlags: ['values', 'summary', 'namespace', 'at', 'exit-code', 'from', 'identity-file'],
   options: DIFF_FLAGS,
   shows: ['identity-file'],
   run: async (invocation) => (await import('../../inspect/diff.ts')).diff(invocation),

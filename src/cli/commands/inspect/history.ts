@@ -10,6 +10,7 @@ export const definition = defineCommand({
     ['etcd-warden history latest deployment/web -n shop --all', 'changes to a Kubernetes object'],
     ['etcd-warden history latest /app/settings --all --values', 'changes in all backups of this cluster, with the beginning of each value'],
   ],
+  mainFlags: ['all', 'values', 'namespace', 'from', 'identity-file', 'cluster'],
   options: HISTORY_FLAGS,
   shows: ['identity-file'],
   run: async (invocation) => (await import('../../inspect/history.ts')).history(invocation),

@@ -10,6 +10,7 @@ export const definition = defineCommand({
     ['etcd-warden keys latest deployments -n shop', 'Kubernetes objects; omit the kind for the whole namespace'],
     ['etcd-warden keys ./snapshot.db --summary --depth 2', 'find out what fills the database'],
   ],
+  mainFlags: ['summary', 'depth', 'namespace', 'limit', 'from', 'identity-file', 'cluster'],
   options: KEYS_FLAGS,
   shows: ['identity-file'],
   run: async (invocation) => (await import('../../inspect/keys.ts')).keys(invocation),

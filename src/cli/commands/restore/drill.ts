@@ -17,6 +17,7 @@ export const definition = defineCommand({
     ['etcd-warden drill --cluster prod', 'the newest backup of every store'],
     ['etcd-warden drill --from s3://bucket/prefix --etcd /usr/local/bin/etcd --drill-folder /mnt/scratch', 'without a configuration file'],
   ],
+  mainFlags: ['store', 'etcd', 'from', 'identity-file', 'drill-folder', 'cluster'],
   options: [
     ['--store <name>', 'test only this store'],
     ['--etcd <path>', 'etcd binary to start (default: --drill-etcd, else etcd on the PATH)'],

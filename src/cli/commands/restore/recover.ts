@@ -28,6 +28,7 @@ export const definition = defineCommand({
     ['etcd-warden recover --plan', 'on any platform: print the manual steps that recover the newest data'],
     ['etcd-warden recover --undo', 'put the old data and settings of this host back'],
   ],
+  mainFlags: ['dry-run', 'lost', 'join', 'statefulset', 'plan', 'undo', 'from'],
   options: RECOVER_FLAGS,
   shows: ['identity-file', 'signing-trusted'],
   // A recovery finds the connection itself, for the member that it works on.

@@ -22,10 +22,9 @@ export const definition = defineCommand({
   },
   examples: [
     ['etcd-warden restore --latest --plan --config /etc/etcd-warden/config.yaml', 'print what to do on every host'],
-    [
-      'etcd-warden restore --at 2026-11-22T10:00Z --preview',
-      'show what this point-in-time recovery would undo: objects that disappear, reappear or change',
-    ],
+    ['etcd-warden restore --at 2026-11-22T10:00Z --preview', 'show what this point-in-time recovery would undo'],
+    ['etcd-warden restore ./snapshot.db --data-dir /var/lib/etcd', 'a single member, from an etcdctl snapshot'],
+    ['etcd-warden restore --check https://10.0.0.1:2379,https://10.0.0.2:2379', 'compare the running members with the restored data'],
     [
       'etcd-warden restore --latest --from s3://bucket/prefix --member m1 --data-dir /var/lib/etcd --initial-cluster m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380',
       'one of three members; on the other hosts, use the ID of the same backup instead of --latest',
@@ -34,7 +33,6 @@ export const definition = defineCommand({
       'etcd-warden restore --latest --plan --manifest etcd.yaml --from s3://bucket/prefix --image registry.example.org/etcd-warden:3.0.0',
       'etcd in a Kubernetes StatefulSet',
     ],
-    ['etcd-warden restore ./snapshot.db --data-dir /var/lib/etcd', 'a single member, from an etcdctl snapshot'],
     [
       'etcd-warden restore --from-data-dir /var/lib/etcd --data-dir /srv/etcd',
       'a single member, from the data directory of a stopped member',
@@ -43,8 +41,8 @@ export const definition = defineCommand({
       'etcd-warden restore --at 2026-11-22T10:00Z --from /var/backups/etcd --member all --initial-cluster m1=http://localhost:2380,m2=http://localhost:12380 --data-dir /srv/{member}',
       'all members on this host',
     ],
-    ['etcd-warden restore --check https://10.0.0.1:2379,https://10.0.0.2:2379', 'compare the running members with the restored data'],
   ],
+  mainFlags: ['latest', 'plan', 'preview', 'data-dir', 'replace', 'check', 'from', 'identity-file'],
   options: RESTORE_FLAGS,
   shows: ['include-deleted', 'identity-file', 'signing-trusted'],
   // The certificates of this host's etcd must not go to the endpoints that --check names.
