@@ -5,10 +5,9 @@ import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import type { Attempts, SetAsideData } from '../platform/attempts/read.ts';
 import { stopPods, unparkPods } from '../platform/static-pods.ts';
-import { clientSteps, type Etcdctl, NEWER_OBJECTS_NOTE, RESTART_CLIENTS, restartCaches } from '../restore/plan/clients.ts';
+import { clientSteps, type Etcdctl, type KubernetesClients, type StaleApiServers } from '../restore/plan/clients.ts';
 import { joinCommand } from '../restore/plan/old-members.ts';
-import type { PlanStep } from '../restore/plan/types.ts';
-import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
+import { noteWith, type Step } from '../step.ts';
 import { memberArgument } from '../util/names.ts';
 import { hostOf } from '../util/net/host.ts';
 import { shortList } from '../util/words.ts';
@@ -173,17 +172,23 @@ type Restarted = Pick<RebuildJournal, 'rebuild' | 'apiServers'> & { readonly mem
 
 /** @param journal undefined after the undo of a join, which does not record what the data is for */
 export function restartSteps(journal: Restarted | undefined, after: 'recovered' | 'undone', etcdctl?: Etcdctl): Step[] {
-  const facts = {
+  const steps = clientSteps({
+    kubernetes: journal?.rebuild.kubernetes === true ? kubernetesClientsOf(journal, after) : undefined,
     hasStaleTokens: hasStaleTokens(journal, after),
     waitingKeys: after === 'recovered' && journal !== undefined ? waitingKeysIn(journal.rebuild) : [],
     etcdctl,
+  });
+  return steps.map((step) => ({ ...step, isRoutine: true, decision: step.decision === true || step.commands.length === 0 }));
+}
+
+function kubernetesClientsOf(journal: Restarted, after: 'recovered' | 'undone'): KubernetesClients {
+  const { member, rebuild } = journal;
+  // With stacked etcd, each API server is restarted with the member of its host.
+  const areAllRestarted = after === 'recovered' && member !== undefined && isKubeadmControlPlane(member);
+  return {
+    staleApiServers: areAllRestarted ? undefined : staleApiServersOf(journal, after),
+    lacksNewerObjects: after === 'recovered' && rebuild.source.kind !== 'disk',
   };
-  const stepsWith = (caches: PlanStep): Step[] => clientSteps(caches, facts).map((step) => ({ ...step, isRoutine: true }));
-  if (journal?.rebuild.kubernetes !== true) return stepsWith({ ...RESTART_CLIENTS, decision: true });
-  const lacksNewerObjects = after === 'recovered' && journal.rebuild.source.kind !== 'disk';
-  const caches = { ...restartCaches('API servers'), notes: lacksNewerObjects ? [NEWER_OBJECTS_NOTE] : [] };
-  const hasRestartedApiServers = journal.member?.platform === 'kubeadm' && after === 'recovered';
-  return [...(hasRestartedApiServers ? [] : [restartApiServers(journal, after)]), ...stepsWith(caches)];
 }
 
 /** Only an omission leaves them unknown. Kept keys can have the marker of an earlier restore. */
@@ -197,21 +202,12 @@ function hasStaleTokens(journal: Restarted | undefined, after: 'recovered' | 'un
   return journal?.rebuild.auth !== false && !rejectsOldTokens;
 }
 
-function restartApiServers({ member, rebuild, apiServers = [] }: Restarted, after: 'recovered' | 'undone'): Step {
+function staleApiServersOf({ member, rebuild, apiServers = [] }: Restarted, after: 'recovered' | 'undone'): StaleApiServers {
   const joining = othersOf(rebuild.clusters).filter(({ name }) => after === 'recovered' && rebuild.running.includes(name));
   const own = member !== undefined && hasApiServer(member) ? [member] : [];
   const handled = [...own, ...joining].flatMap(({ peerUrls }) => peerUrls.map(hostOf));
   const hosts = apiServers.filter((host) => !handled.includes(host));
-  const units = member?.units ?? [];
-  return {
-    title: `restart the API servers, controller managers and schedulers ${own.length > 0 ? 'of other hosts' : 'on all their hosts'}`,
-    why: 'they hold the state of the replaced data',
-    where: hosts.length === 0 ? WHERE_PHRASES.sameClients : hosts.join(', '),
-    commands: hosts.length === 0 || units.length === 0 ? [] : [command('systemctl', 'restart', ...units)],
-    notes: hosts.length === 0 ? [] : ['the data lists API servers at these addresses. `recover --join` restarts the one of its own host'],
-    isRoutine: true,
-    decision: true,
-  };
+  return { hosts, units: member?.units ?? [], isThisHostRestarted: own.length > 0 };
 }
 
 function isKubeadmControlPlane({ platform, pods }: LocalMember): boolean {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import type { LocalMember } from './host/types.ts';
 import type { Rebuild } from './journal.ts';
 import { restartSteps } from './next-steps.ts';
 import { raftLogOf, type Revisions } from './source.ts';
@@ -21,6 +22,16 @@ test.each<[string, Revisions, bigint, boolean, boolean]>([
   const log = raftLogOf(revisions, { highestRevision });
   expect([log.keepsRaftIndex === true, restartsLogins(log, 'recovered')]).toEqual([keepsIndex, restarts]);
   expect(restartsLogins(log, 'undone')).toBe(true);
+});
+
+test.each([
+  ['stacked', ['kube-apiserver'], false],
+  ['external', [], true],
+])("the API servers are left to the operator unless they run beside kubeadm's etcd: %s", (_, pods, isLeft) => {
+  const rebuild = { kubernetes: true, clusters: [], source: { kind: 'backup' } } as unknown as Rebuild;
+  const member = { platform: 'kubeadm', pods, peerUrls: ['https://10.0.0.1:2380'] } as unknown as LocalMember;
+  const steps = restartSteps({ rebuild, member, apiServers: ['10.0.0.21'] }, 'recovered');
+  expect(steps.some(({ title, where }) => title.includes('API servers') && where === '10.0.0.21')).toBe(isLeft);
 });
 
 test('a recovery that 3.0.0 began restarts clients with a password', () => {

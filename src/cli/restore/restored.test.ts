@@ -4,9 +4,8 @@ import { rowsOf, SCREEN_COLUMNS, SCREEN_ROWS } from '../../../test/support/scree
 import { givenSettings, type UsedSettings } from '../../platform/settings.ts';
 import { CONTROL_PLANE } from '../../platform/static-pods.ts';
 import type { FinishedRestore } from '../../restore/flows/restore.ts';
-import { planRestore } from '../../restore/plan/plan.ts';
-import { briefSteps, remainingSteps } from '../../restore/plan/remaining.ts';
-import type { HostState, PlanInput, PlanTarget } from '../../restore/plan/types.ts';
+import { remainingSteps } from '../../restore/plan/remaining.ts';
+import type { HostState, InputAfterRestore, PlanInput, PlanTarget } from '../../restore/plan/types.ts';
 import type { Rollback } from '../../restore/rollback.ts';
 import { render } from '../output/text.ts';
 import { restoredText } from './restored.ts';
@@ -22,7 +21,7 @@ interface Situation {
   readonly members: string;
   /** The restore replaces etcd's directory, or writes a new one while etcd is stopped or running. */
   readonly into: 'in place' | 'beside stopped' | 'beside running';
-  readonly changes?: Partial<PlanInput>;
+  readonly changes?: Partial<InputAfterRestore>;
   readonly target?: Partial<PlanTarget>;
   readonly host?: Partial<HostState>;
 }
@@ -31,7 +30,7 @@ function settingsOf(flags: readonly string[], variables: readonly string[] = [])
   return { settings: givenSettings(flags, variables), complete: true };
 }
 
-function inputOf({ platform, members, into, changes, target, host }: Situation): PlanInput {
+function inputOf({ platform, members, into, changes, target, host }: Situation): InputAfterRestore {
   const isKubeadm = platform === 'kubeadm';
   const isRunning = into === 'beside running';
   const variables = [
@@ -64,7 +63,6 @@ function inputOf({ platform, members, into, changes, target, host }: Situation):
 
 function screenOf(situation: Situation, rollbacks: readonly Partial<Rollback>[] = [{ command: 'SWAP' }]): string {
   const input = inputOf(situation);
-  const plan = planRestore(input);
   const isInPlace = situation.into === 'in place';
   const kept = `${OLD_DIR}.before-restore-20261122T120000Z`;
   const old = { kept: isInPlace ? [kept] : [] };
@@ -72,7 +70,7 @@ function screenOf(situation: Situation, rollbacks: readonly Partial<Rollback>[] 
   const recorded = { revision: '12345', compactRevision: '0' };
   const backup = { timeMs: Date.parse(input.source.time!), manifest: recorded };
   const finished = {
-    prepared: { request: { cluster: input.cluster, source: { name: PLANNED_ID, backup, proof: recorded } } },
+    prepared: { summary: input.source, request: { cluster: input.cluster, source: { name: PLANNED_ID, backup, proof: recorded } } },
     performed: {
       built: {
         database: { ...revisions, keyCount: 1234, source: { compared: true } },
@@ -81,10 +79,9 @@ function screenOf(situation: Situation, rollbacks: readonly Partial<Rollback>[] 
       warnings: [],
       unchangedWarnings: [],
     },
-    plan,
     rollbacks: new Map([['m1', isInPlace ? rollbacks : []]]),
-    brief: briefSteps(input, plan, ['m1']),
-    runningOn: input.host?.runningOn,
+    remaining: remainingSteps(input, ['m1']),
+    runningOn: input.host.runningOn,
     recover: isInPlace || situation.platform === 'plain' ? undefined : `etcd-warden recover ${PLANNED_ID}`,
   };
   return render(restoredText(finished as unknown as FinishedRestore, [], NOW), SCREEN_COLUMNS);
@@ -120,7 +117,7 @@ describe('the result of a restore', () => {
 
   test.each(SITUATIONS)('has every command that stops, starts or checks on $platform, $into, with $members', (situation) => {
     const screen = screenOf(situation);
-    const steps = remainingSteps(planRestore(inputOf(situation)), ['m1']);
+    const { steps } = remainingSteps(inputOf(situation), ['m1']);
     const commands = steps.filter(({ name }) => name !== 'clean-up' && name !== 'configure').flatMap((step) => step.commands);
     const shown = screen.split('\n').map((line) => line.trim());
     const lines = commands
@@ -156,6 +153,11 @@ describe('the result of a restore', () => {
     expect(screenOf({ platform: 'systemd', members: ONE, into: 'in place', changes })).toMatch(
       /5\. Once `patronictl list` shows every node.*\n +etcdctl --endpoints=http:\/\/10.0.0.1:2379 del \/service\/pg\/status\n.*READ-ONLY/s,
     );
+  });
+
+  test('restarts the API servers of an external etcd, which may still run', () => {
+    const screen = screenOf({ platform: 'kubeadm', members: ONE, into: 'in place', host: { startedPods: [], knownPods: [] } });
+    expect(screen).toMatch(/Check it.*Restart the API servers.*restart kubelet/s);
   });
 
   test('says that the way back undoes the bump', () => {

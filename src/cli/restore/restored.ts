@@ -11,8 +11,7 @@ import type { FinishedRestore } from '../../restore/flows/restore.ts';
 import { hasUncheckedValues, reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import { loginLines } from '../../restore/logins/changes.ts';
 import { LOGINS_AFTER_ROLLBACK_NOTE } from '../../restore/plan/clients.ts';
-import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/plan.ts';
-import { remainingSteps } from '../../restore/plan/remaining.ts';
+import { hasAuthentication } from '../../restore/prepare/old-tokens.ts';
 import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
 import type { Rollback } from '../../restore/rollback.ts';
 import { type Command, lineOf } from '../../step.ts';
@@ -27,7 +26,7 @@ import { narrow } from './plan-text.ts';
 const UNRECORDED = 'if a store has backups of the old cluster, accept the new one once it runs: `etcd-warden accept-cluster`';
 
 export function restoredText(finished: FinishedRestore, stores: readonly Store[], now: Date): Text {
-  const { prepared, performed, plan } = finished;
+  const { prepared, performed, remaining } = finished;
   const { database, targets } = performed.built;
   const { droppedAlarms, orphanedLeases, leftOutKeys = 0 } = database;
   const warnings = performed.warnings.filter((warning) => !performed.unchangedWarnings.includes(warning));
@@ -47,7 +46,7 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
   return [
     headlineText(finished, stores),
     indented(details, 2),
-    labelled('warning', [...warnings, ...plan.warnings.filter((each) => each === GUESSED_CLIENT_URLS_WARNING)]),
+    labelled('warning', [...warnings, ...remaining.warnings]),
     '',
     narrow(nextStepsText(finished)),
   ];
@@ -83,7 +82,7 @@ function oldDataText({ kept, stayed }: BuiltTarget): Text {
   return [kept.map((path) => `old data: ${path}`), stayed.length > 0 && `left in place: ${stayed.join(', ')}`];
 }
 
-function nextStepsText({ prepared, brief, notReplaced, runningOn, recover }: FinishedRestore): Text {
+function nextStepsText({ prepared, remaining: { brief }, notReplaced, runningOn, recover }: FinishedRestore): Text {
   const state = runningOn === undefined ? 'etcd is not started yet' : `etcd STILL RUNS ON THE OLD DATA in ${runningOn}`;
   if (brief === undefined)
     return `${state}. Keep clients away until \`restore --check\` succeeds. The StatefulSet plan has the next steps.`;
@@ -133,11 +132,10 @@ function rollbackJson([newest, ...earlier]: readonly Rollback[] = []): Record<st
   return { rollback: newest === undefined ? [] : [newest.command], earlierRollbacks: earlier.map(({ command }) => command) };
 }
 
-export function restoredJson({ prepared, performed, logins, plan, notReplaced, rollbacks }: FinishedRestore): Record<string, unknown> {
+export function restoredJson({ prepared, performed, logins, remaining, notReplaced, rollbacks }: FinishedRestore): Record<string, unknown> {
   const { built, announced, warnings, loss } = performed;
   const { database, targets, builder, record } = built;
   const { source, cluster, minor } = prepared.request;
-  const restoredMembers = targets.map(({ member }) => member);
   return {
     outcome: 'built',
     loss,
@@ -166,7 +164,7 @@ export function restoredJson({ prepared, performed, logins, plan, notReplaced, r
     announced,
     notes: performed.isUnrecorded ? [...prepared.notes, UNRECORDED] : prepared.notes,
     warnings: notReplaced === undefined ? warnings : [...warnings, `${notReplaced.reason}. To replace it, run \`${notReplaced.command}\``],
-    steps: remainingSteps(plan, restoredMembers),
+    steps: remaining.steps,
   };
 }
 
@@ -174,22 +172,22 @@ export function restoredJson({ prepared, performed, logins, plan, notReplaced, r
 
 const INDENT = 3;
 
-function rollbackText({ rollbacks, brief, plan }: FinishedRestore): Text {
+function rollbackText({ prepared, rollbacks, remaining: { brief } }: FinishedRestore): Text {
   const byMember = [...rollbacks.values()];
   const swaps = byMember.flatMap(([newest]) => newest?.command ?? []);
   if (swaps.length === 0) return undefined;
 
   const around = brief?.aroundSwap;
-  const hasOtherHosts = plan.members.length > rollbacks.size;
+  const hasOtherHosts = prepared.request.cluster.members.length > rollbacks.size;
   const earlier = byMember.flatMap(([, ...older]) => older);
   // The StatefulSet plan takes the command from the log of the restore Job, as one line.
-  const printed = (command: Command): Command => (plan.platform.name === 'statefulset' ? lineOf(command) : command);
+  const printed = (command: Command): Command => (brief === undefined ? lineOf(command) : command);
   const commands = around === undefined ? swaps.map(printed) : [around.stop, ...swaps, around.start];
   return [
     headingOf(around !== undefined, hasOtherHosts),
     indentedCommands(commands, INDENT),
     'this deletes no data, but undoes a bump: restart the clients again',
-    plan.source.auth !== false && LOGINS_AFTER_ROLLBACK_NOTE,
+    hasAuthentication(prepared) !== false && LOGINS_AFTER_ROLLBACK_NOTE,
     [...new Set(byMember.map(destinationText))],
     earlier.map((rollback) => earlierText({ ...rollback, command: printed(rollback.command) })),
     hasOtherHosts && earlier.length > 0 && 'go back to the same cluster on all hosts',

@@ -3,11 +3,9 @@ import { randomBytes } from 'node:crypto';
 import type { Backup } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { findCopiedManifests } from '../../platform/instances/pods.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { type DetectedPlatform, mayRecover } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/instances/distributions.ts';
-import { CONTROL_PLANE } from '../../platform/static-pods.ts';
 import type { Step } from '../../step.ts';
 import { compareNames, pushAll } from '../../util/values.ts';
 import { optionalFlag } from '../../util/quote.ts';
@@ -23,6 +21,7 @@ import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreO
 import { findLeftOutNotes, type PreviewOptions, previewPrepared, v2WarningsOf } from './preview.ts';
 import type { Preview } from '../preview/preview.ts';
 import { absentMemberWarnings, findRejoining, loneRestoreOf, memberOptionsOf } from './absent-members.ts';
+import { findOwnCopiedManifests } from './host-state.ts';
 import { checkRestoreLogins } from './logins.ts';
 import { inspectOldData, type OldData, refuseForeignData, sourceArgsOf } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
@@ -195,16 +194,11 @@ function absentMembersOf(
 }
 
 /** Adds what only this host knows about Rancher and its static pods, and puts the given warnings first. */
-export async function completePlan(input: PlanInput, warnings: readonly string[]): Promise<RestorePlan> {
+async function completePlan(input: PlanInput, warnings: readonly string[]): Promise<RestorePlan> {
   const { rancher } = PLATFORM_TABLE[input.platform];
   const rancherNode = rancher && (await readRancherNode(rancher));
-  const plan = planRestore({ ...input, rancherNode, copiedManifests: await findCopiedManifests(staticPodsOf(input)) });
+  const plan = planRestore({ ...input, rancherNode, copiedManifests: await findOwnCopiedManifests(input) });
   return { ...plan, warnings: [...warnings, ...plan.warnings] };
-}
-
-/** Returns the static pods of this host that belong to the restored cluster. */
-function staticPodsOf({ platform, units = [], apiServer }: PlanInput): string[] {
-  return [...(apiServer?.usesThisEtcd === true ? CONTROL_PLANE : []), ...(platform === 'kubeadm' ? units : [])];
 }
 
 // Finds the commands that can replace all steps of a plan. Pure.

@@ -1,10 +1,5 @@
 /** Builds the data directories of the members on this host. */
 import type { JobContext } from '../../context.ts';
-import { exists } from '../../data-dir/files.ts';
-import { listInstances } from '../../platform/instances/list.ts';
-import { type DetectedPlatform, setupFor } from '../../platform/platform.ts';
-import type { UsedSettings } from '../../platform/settings.ts';
-import { CONTROL_PLANE, heldPathOf, manifestPathOf } from '../../platform/static-pods.ts';
 import type { OnSwap } from '../build/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
 import type { LoginChanges } from '../logins/changes.ts';
@@ -13,11 +8,11 @@ import { findRestoreSaveWarnings } from '../loss/save-command.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
 import { lostTlsWarnings } from '../plan/members.ts';
 import { omittedMemberWarnings } from '../plan/old-members.ts';
-import { type BriefSteps, briefSteps } from '../plan/remaining.ts';
-import type { HostState, RestorePlan } from '../plan/types.ts';
+import { type RemainingSteps, remainingSteps } from '../plan/remaining.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import { findLeftOutNotes, v2WarningsOf } from './preview.ts';
 import { findRollbacks, type Rollback } from '../rollback.ts';
+import { withHostState } from './host-state.ts';
 import { checkRestoreLogins } from './logins.ts';
 import {
   findNotReplaced,
@@ -29,7 +24,7 @@ import {
   refuseForeignData,
 } from './old-data.ts';
 import { planInputOf } from './plan-input.ts';
-import { completePlan, type PlanOptions } from './plan.ts';
+import type { PlanOptions } from './plan.ts';
 import { quotaWarningsOf, withRoomBelowQuota } from './quota.ts';
 import { endUnfinishedRecoveries, refuseUnfinishedRecovery } from './recoveries.ts';
 
@@ -56,10 +51,7 @@ export interface FinishedRestore {
   readonly prepared: PreparedRestore;
   readonly performed: PerformedRestore;
   readonly logins: LoginChanges | undefined;
-  /** Contains the steps that remain. */
-  readonly plan: RestorePlan;
-  /** Those steps, for one screen. Undefined in a StatefulSet. */
-  readonly brief: BriefSteps | undefined;
+  readonly remaining: RemainingSteps;
   /** The ways back of each restored member. */
   readonly rollbacks: ReadonlyMap<string, readonly Rollback[]>;
   readonly notReplaced: NotReplaced | undefined;
@@ -94,9 +86,7 @@ export async function runRestore(
     const canCancel = run.isPrompted && old.paths.length > 0;
     const leftOutNotes = canCancel ? await findLeftOutNotes(options, prepared, inputs, context) : [];
     const dataWarnings = [...prepared.warnings, ...v2WarningsOf(prepared), ...prepared.leases.warnings];
-    const host = await readHostState(prepared, context.signal);
-    const planInput = { ...detected, host };
-    const plan = await completePlan(planInput, [...old.warnings, ...warnings]);
+    const planInput = await withHostState(detected, prepared, context.signal);
 
     // Before existing data is moved aside, show which writes that gives up, and prompt.
     let loss: LossAccount | null = null;
@@ -131,16 +121,14 @@ export async function runRestore(
       ],
     };
     const members = done.built.targets.map(({ member }) => member);
-    const brief = briefSteps(planInput, plan, members);
     return {
       prepared,
       performed,
       logins,
-      plan,
-      brief,
+      remaining: remainingSteps(planInput, members),
       rollbacks: await findAllRollbacks(done, context.now()),
       notReplaced,
-      runningOn: host.runningOn,
+      runningOn: planInput.host.runningOn,
       recover: recoverCommandOf(options, prepared, planInput),
     };
   } finally {
@@ -171,49 +159,4 @@ async function findNewerData(
   if (!asksForNewest(options)) return undefined;
   const ranked = await rankData(options, { ...inputs, access: undefined }, search, context);
   return ranked?.best?.kind === 'disk' ? { dataDir: ranked.best.place, why: ranked.why } : undefined;
-}
-
-// Reads what still runs on this host, so that the steps after a restore stop it, and start only what was stopped.
-
-type ManifestLocation = 'in-place' | 'held' | 'missing';
-
-async function readHostState({ request, platform, everyTarget, summary }: PreparedRestore, signal: AbortSignal): Promise<HostState> {
-  const restored = everyTarget.filter(({ member }) => request.targets.some((target) => target.member === member));
-  // A restore into the directory of a running etcd is refused, so only another directory can be in use.
-  const running = restored.find(({ member, movedFrom }) => movedFrom !== undefined && setupFor(platform, member).isRunning === true);
-  const etcdManifest = platform.platform === 'kubeadm' ? await findManifest(platform.unit ?? 'etcd') : undefined;
-  const pods = await Promise.all(CONTROL_PLANE.map(async (pod) => ({ pod, location: await findManifest(pod) })));
-  const members = restored.map(({ member }) => member);
-  return {
-    runningOn: running?.movedFrom,
-    mustStopEtcd: etcdManifest === undefined ? running !== undefined : etcdManifest === 'in-place',
-    isManifestMissing: etcdManifest === 'missing',
-    startedPods: pods.filter(({ location }) => location === 'in-place').map(({ pod }) => pod),
-    knownPods: pods.filter(({ location }) => location !== 'missing').map(({ pod }) => pod),
-    oldVoters: summary?.members.filter(({ isLearner }) => !isLearner).length ?? 0,
-    nextSettings: await readNextSettings(platform, members, signal),
-  };
-}
-
-async function readNextSettings(
-  platform: DetectedPlatform,
-  members: readonly string[],
-  signal: AbortSignal,
-): Promise<NonNullable<HostState['nextSettings']>> {
-  const { local = [] } = platform;
-  if (!local.some(({ unit }) => unit !== undefined)) return {};
-  const instances = await listInstances(signal);
-  const settingsOf = (member: string): UsedSettings | undefined => {
-    // Under any name, a single member takes the place of this host's only etcd.
-    const isSuccessor = members.length === 1 && local.length === 1;
-    const setup = isSuccessor ? local[0] : local.find((each) => each.member === member);
-    const { next } = instances.find(({ platform: kind, unit }) => kind === setup?.platform && unit === setup.unit) ?? {};
-    return next?.complete === true ? next : undefined;
-  };
-  return Object.fromEntries(members.map((member) => [member, settingsOf(member)]));
-}
-
-async function findManifest(pod: string): Promise<ManifestLocation> {
-  if (await exists(manifestPathOf(pod))) return 'in-place';
-  return (await exists(heldPathOf(pod))) ? 'held' : 'missing';
 }

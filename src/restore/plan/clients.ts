@@ -1,53 +1,49 @@
 /** What every restore, recovery, plan and undo tells the operator to do with the clients of etcd. Pure. */
 import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import type { Rancher } from '../../platform/rancher.ts';
+import { startWithTimeout } from '../../platform/shell-commands.ts';
 import { RESTART_KUBELET } from '../../platform/static-pods.ts';
 import { WHERE_PHRASES } from '../../step.ts';
 import { command, operands } from '../../util/quote.ts';
+import { and } from '../../util/script.ts';
 import { step } from './step.ts';
-import type { MemberPlan, PlanInput, PlanStep } from './types.ts';
-
-export const NEWER_OBJECTS_NOTE =
-  'the restored cluster has no record of nodes, pods and volumes that were created after the backup: find them before a controller deletes or duplicates them';
+import type { MemberSettings, PlanInput, PlanStep } from './types.ts';
 
 const RESTART_TITLE = 'restart the clients that watch or cache keys';
+const KUBERNETES_TITLE = "restart the clients with caches: each node's kubelet, then controllers";
+const STALE_REVISIONS = 'the revisions that they know are no longer valid, and some clients then miss all changes without an error';
 const REPEATED_ID_NOTE = 'the token gives etcd its old cluster ID with a lower raft term, so Patroni ignores it until its restart';
-
-/** Patroni reads its keys again by itself, and its restart would also restart PostgreSQL. */
-export const RESTART_CLIENTS: PlanStep = step({
-  name: 'restart-caches',
-  title: `${RESTART_TITLE}, but not a running Patroni`,
-  why: 'the revisions that they know are no longer valid, and some clients then miss all changes without an error',
-  where: WHERE_PHRASES.sameClients,
-});
+const NEWER_OBJECTS_NOTE = 'Kubernetes has lost volumes and nodes newer than this data: find them';
 
 /** The old raft log is below the tokens of the restored cluster, also where the restore itself has needed no restart. */
 export const LOGINS_AFTER_ROLLBACK_NOTE = 'then restart each client that logs in with a password, Patroni too';
 
-export function restartControllers(kubectl: string): string[] {
-  return ['daemonset', 'deployment'].map((kind) => `${kubectl} -n kube-system rollout restart ${kind}`);
-}
-
-/**
- * The same step with the commands for Kubernetes.
- * @param restarted the processes that an earlier step has already restarted
- */
-export function restartCaches(restarted: 'API servers' | 'servers'): PlanStep {
-  return {
-    ...RESTART_CLIENTS,
-    where: 'every node, then any host with kubectl',
-    commands: [RESTART_KUBELET, ...restartControllers('kubectl')],
-    notes: [
-      `kube-controller-manager and kube-scheduler were restarted with the ${restarted}; restart network plugins and operators in other namespaces in the same way`,
-      NEWER_OBJECTS_NOTE,
-    ],
-  };
-}
-
 /** Builds an `etcdctl` command that reaches the new cluster. */
 export type Etcdctl = (...args: string[]) => string;
 
+/** API servers that no earlier step has restarted. */
+export interface StaleApiServers {
+  /** Empty if their addresses are unknown. */
+  readonly hosts: readonly string[];
+  /** Their systemd units, as this host has them. */
+  readonly units: readonly string[];
+  readonly isThisHostRestarted: boolean;
+}
+
+export interface KubernetesClients {
+  readonly staleApiServers?: StaleApiServers | undefined;
+  /** The data is older than the last state of the cluster. */
+  readonly lacksNewerObjects: boolean;
+  /** Set if RKE2 or k3s runs the kubelets. */
+  readonly rancher?: Rancher | undefined;
+  /** Set if the API server on this host uses another etcd: the endpoints of that one. */
+  readonly otherEtcd?: string | undefined;
+}
+
 export interface ClientFacts {
+  /** Undefined if the data is not that of Kubernetes, or if no command for its nodes is known. */
+  readonly kubernetes: KubernetesClients | undefined;
   /** Running clients may hold a token whose raft index the new log has not reached. etcd waits for that index before it rejects it. */
   readonly hasStaleTokens: boolean;
   /** The data has a scope of Patroni, and the new cluster has the ID of an old one. */
@@ -60,13 +56,19 @@ export interface ClientFacts {
   readonly lacksCredentials?: boolean;
 }
 
-export function clientFactsOf(input: PlanInput, members: readonly MemberPlan[]): ClientFacts {
+/** @param kubernetes depends on the platform, and on what its earlier steps have restarted */
+export function clientFactsOf(
+  input: PlanInput,
+  members: readonly MemberSettings[],
+  kubernetes: KubernetesClients | undefined,
+): ClientFacts {
   const { source, content, platform, login } = input;
   const endpoints = members.flatMap(({ clientUrls }) => clientUrls);
   // RKE2 and k3s restore an export, which keeps every key.
   const isRancher = PLATFORM_TABLE[platform].rancher !== undefined;
   const waitingKeys = content.leaderKeys === 'omit' ? input.waitingKeys : (input.waitingKeys ?? []);
   return {
+    kubernetes,
     hasStaleTokens: source.auth !== false && input.rejectsOldTokens !== true,
     isIgnoredByPatroni: content.leaderKeys === 'omit' && input.repeatsClusterId === true,
     waitingKeys: isRancher ? [] : waitingKeys,
@@ -83,31 +85,84 @@ function lacksCredentials({ source, login }: PlanInput, endpoints: readonly stri
   return lacksUser || lacksCertificates;
 }
 
-/**
- * Returns all steps for the clients, in order.
- * @param caches {@link RESTART_CLIENTS}, or its form for a platform
- */
-export function clientSteps(caches: PlanStep, facts: ClientFacts): PlanStep[] {
-  const { waitingKeys } = facts;
-  const restarts = restartsOf(caches, facts);
-  if (waitingKeys === undefined) return [...restarts, UNKNOWN_ELECTION];
-  return waitingKeys.length === 0 ? restarts : [...restarts, electionStep(waitingKeys, facts.etcdctl, facts)];
+/** Returns all steps for the clients once the data has changed, in order. */
+export function clientSteps(facts: ClientFacts): PlanStep[] {
+  const { kubernetes, hasStaleTokens } = facts;
+  const apiServers = kubernetes?.staleApiServers;
+  return [
+    ...(apiServers === undefined ? [] : [sparingOtherKubernetes(restartApiServers(apiServers), kubernetes?.otherEtcd)]),
+    ...(hasStaleTokens ? [restartLogins(facts)] : []),
+    restartCaches(facts),
+    ...electionSteps(facts),
+  ];
 }
 
-export function withClientSteps(steps: readonly PlanStep[], input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
-  const facts = clientFactsOf(input, members);
-  const hasPatroni = input.content.leaderKeys === 'omit';
-  return steps.flatMap((each) => {
-    if (each.name === 'stop-clients' && hasPatroni) return { ...each, notes: [...each.notes, 'Patroni may keep running'] };
-    return each.name === 'restart-caches' ? clientSteps(each, facts) : each;
+/** Returns the notes for the step that stops the clients before a restore. */
+export function stopClientsNotes({ content }: PlanInput): string[] {
+  return content.leaderKeys === 'omit' ? ['Patroni may keep running'] : [];
+}
+
+/** If this host belongs to a different Kubernetes cluster, the commands would act on that one. */
+export function sparingOtherKubernetes(planned: PlanStep, otherEtcd: string | undefined): PlanStep {
+  if (otherEtcd === undefined) return planned;
+  const note = `do this only in the Kubernetes cluster that keeps its data in this etcd. The API server on this host uses ${otherEtcd}: leave it alone, unless that leads to this etcd`;
+  return { ...planned, commands: [], answer: undefined, notes: [note] };
+}
+
+function restartApiServers({ hosts, units, isThisHostRestarted }: StaleApiServers): PlanStep {
+  const areHostsKnown = hosts.length > 0;
+  return step({
+    name: 'start-clients',
+    title: `restart the API servers, controller managers and schedulers ${isThisHostRestarted ? 'of other hosts' : 'on all their hosts'}`,
+    why: 'they hold the state of the replaced data',
+    where: areHostsKnown ? hosts.join(', ') : WHERE_PHRASES.sameClients,
+    commands: areHostsKnown && units.length > 0 ? [command('systemctl', 'restart', ...units)] : [],
+    notes: areHostsKnown ? ['the data lists API servers at these addresses. `recover --join` restarts the one of its own host'] : [],
+    decision: true,
   });
 }
 
-function restartsOf(caches: PlanStep, facts: ClientFacts): PlanStep[] {
-  const idNotes = facts.isIgnoredByPatroni === true ? [REPEATED_ID_NOTE] : [];
-  if (facts.hasStaleTokens) return [restartLogins(facts), { ...caches, title: RESTART_TITLE, notes: [...caches.notes, ...idNotes] }];
-  if (idNotes.length === 0) return [caches];
-  return [{ ...caches, title: `${RESTART_TITLE}, Patroni too`, notes: [...caches.notes, ...idNotes, patroniOrderOf(facts)] }];
+function restartCaches(facts: ClientFacts): PlanStep {
+  const { kubernetes, hasStaleTokens, isIgnoredByPatroni = false } = facts;
+  const common = step({
+    name: 'restart-caches',
+    title: `${kubernetes === undefined ? RESTART_TITLE : KUBERNETES_TITLE}${patroniSuffixOf(facts)}`,
+    why: STALE_REVISIONS,
+    where: WHERE_PHRASES.sameClients,
+  });
+  const caches = kubernetes === undefined ? common : sparingOtherKubernetes(inKubernetes(common, kubernetes), kubernetes.otherEtcd);
+  if (!isIgnoredByPatroni) return caches;
+  return { ...caches, notes: [...caches.notes, REPEATED_ID_NOTE, ...(hasStaleTokens ? [] : [patroniOrderOf(facts)])] };
+}
+
+/** Patroni reads its keys again by itself, and its restart would also restart PostgreSQL. */
+function patroniSuffixOf({ kubernetes, hasStaleTokens, isIgnoredByPatroni, waitingKeys }: ClientFacts): string {
+  // The step before has restarted it.
+  if (hasStaleTokens) return '';
+  if (isIgnoredByPatroni === true) return ', Patroni too';
+  const isOnlyKubernetes = kubernetes !== undefined && waitingKeys?.length === 0;
+  return isOnlyKubernetes ? '' : ', but not a running Patroni';
+}
+
+/** On RKE2 and k3s, the kubelet is part of the agent. That of a server was restarted with the server. */
+function inKubernetes(caches: PlanStep, { lacksNewerObjects, rancher }: KubernetesClients): PlanStep {
+  const kubectl = rancher?.kubectl ?? 'kubectl';
+  const controllers = and(...['daemonset', 'deployment'].map((kind) => `${kubectl} -n kube-system rollout restart ${kind}`));
+  const why = `${STALE_REVISIONS}. Restart network plugins and operators in other namespaces in the same way`;
+  const notes = lacksNewerObjects ? [NEWER_OBJECTS_NOTE] : [];
+  if (rancher === undefined)
+    return { ...caches, why, where: 'every node, then any host with kubectl', commands: [RESTART_KUBELET, controllers], notes };
+  const { name } = rancher;
+  return {
+    ...caches,
+    why,
+    where: 'every agent, then a server that runs an API server',
+    commands: [startWithTimeout('restart', `${name}-agent`), controllers],
+    notes: [
+      ...notes,
+      `if a node that was set up after the backup reports "Node password rejected", run ${kubectl} -n kube-system delete secret NODE.node-password.${name}, and restart the node's agent`,
+    ],
+  };
 }
 
 function restartLogins(facts: ClientFacts): PlanStep {
@@ -141,6 +196,12 @@ const UNKNOWN_ELECTION = step({
   where: 'this host',
   notes: [READ_ONLY_NOTE],
 });
+
+function electionSteps(facts: ClientFacts): PlanStep[] {
+  const { waitingKeys } = facts;
+  if (waitingKeys === undefined) return [UNKNOWN_ELECTION];
+  return waitingKeys.length === 0 ? [] : [electionStep(waitingKeys, facts.etcdctl, facts)];
+}
 
 /** A screen has this many commands. */
 const MAX_DELETIONS = 20;

@@ -43,6 +43,12 @@ export function needsCopyToHosts({ source }: PlanInput): boolean {
   return source.kind === 'file' || (source.stores.length > 0 && source.stores.every(({ local }) => local));
 }
 
+/** Whether a plan copies data to the staging directory of another host. */
+export function stagesCopies(input: PlanInput): boolean {
+  const hasOtherHosts = input.targets.some(({ here }) => here !== true);
+  return hasOtherHosts && (input.source.kind === 'file' || copiedObjectsOf(input).length > 0);
+}
+
 /** Copies the stored objects as they are, so an encrypted backup stays encrypted. */
 export function fetchCommands(input: PlanInput, member: NewMember, target: PlanTarget): Command[] {
   if (target.here === true) return [];

@@ -1,20 +1,18 @@
 /** Builds the steps that list the settings with which the restored members must start. Settings that all members share are printed once. */
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
-import { type Setting, settingOf, type UsedSettings, variableOf } from '../../platform/settings.ts';
+import { variableOf } from '../../platform/settings.ts';
 import { changeHostPath, heldPathOf } from '../../platform/static-pods.ts';
-import type { Step } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { assignment, quote } from '../../util/quote.ts';
-import { and } from '../../util/script.ts';
 import { DEFAULT_NAME, DEFAULT_PEER_URL } from '../build/targets.ts';
 import { keepsUnseenSettings } from './docker.ts';
 import { listenUrls } from './members.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
-import type { MemberPlan, PlanInput, PlanStep } from './types.ts';
+import type { MemberSettings, PlanInput, PlanStep } from './types.ts';
 
-type Pair = readonly [name: string, value: string];
+export type Pair = readonly [name: string, value: string];
 
-const FORMS: Readonly<Record<NonNullable<PlanInput['form']>, (setting: Pair) => string>> = {
+export const FORMS: Readonly<Record<NonNullable<PlanInput['form']>, (setting: Pair) => string>> = {
   flag: ([name, value]) => quote(`--${name}=${value}`),
   variable: ([name, value]) => assignment(variableOf(name), value),
   file: ([name, value]) => `${name}: ${JSON.stringify(value)}`,
@@ -26,7 +24,7 @@ const COMMON = {
   why: 'etcd reads the initial-* settings only if it does not find the restored data directory. In that case, with `existing` it copies the data from the other members or fails to start. With `new` it would serve an empty database without any error',
 } as const;
 
-export function configureSteps(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+export function configureSteps(input: PlanInput, members: readonly MemberSettings[]): PlanStep[] {
   const { platform } = input;
   if (keepsUnseenSettings(input))
     return [
@@ -56,16 +54,16 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
 interface SettingsForm extends Pick<PlanStep, 'why' | 'commands' | 'notes'> {
   /** Introduces the settings. */
   readonly heading: string;
-  readonly pairsOf: (member: MemberPlan) => Pair[];
-  readonly newHostPairsOf?: (member: MemberPlan) => Pair[];
+  readonly pairsOf: (member: MemberSettings) => Pair[];
+  readonly newHostPairsOf?: (member: MemberSettings) => Pair[];
   readonly write: (setting: Pair) => string;
 }
 
-function settingsSteps(members: readonly MemberPlan[], { why, commands, notes, heading, ...form }: SettingsForm): PlanStep[] {
+function settingsSteps(members: readonly MemberSettings[], { why, commands, notes, heading, ...form }: SettingsForm): PlanStep[] {
   const common = { ...COMMON, why };
   const all = members.map((member) => ({ member, pairs: form.pairsOf(member) }));
   const lines = (title: string, pairs: readonly Pair[]): string => [title, ...pairs.map(form.write)].join('\n');
-  const newHostNotes = (member: MemberPlan): string[] => {
+  const newHostNotes = (member: MemberSettings): string[] => {
     const pairs = form.newHostPairsOf?.(member) ?? [];
     return pairs.length === 0 ? [] : [lines(NEW_HOST_NOTE, pairs)];
   };
@@ -122,7 +120,7 @@ function serviceSettingsOf(input: PlanInput): SettingsForm {
  * Leaves out the listen URLs unless they are known, or must change on this host. They are often wider than the advertised URLs,
  * and include 127.0.0.1.
  */
-function servicePairsOf({ targets }: PlanInput, member: MemberPlan): Pair[] {
+export function servicePairsOf({ targets }: PlanInput, member: MemberSettings): Pair[] {
   const { listenClientUrls, formerListenClientUrls } = targets.find((each) => each.member === member.name) ?? {};
   if (formerListenClientUrls !== undefined) return pairsOf(member);
   const unknown = listenClientUrls === undefined ? ['listen-peer-urls', 'listen-client-urls'] : ['listen-peer-urls'];
@@ -130,7 +128,7 @@ function servicePairsOf({ targets }: PlanInput, member: MemberPlan): Pair[] {
 }
 
 /** Returns the listen URLs that {@link servicePairsOf} leaves out, for a host on which etcd still listens only on localhost. */
-function newHostPairsOf(input: PlanInput, member: MemberPlan): Pair[] {
+export function newHostPairsOf(input: PlanInput, member: MemberSettings): Pair[] {
   const isLive = member.peerUrls.some((url) => input.livePeerUrls?.includes(url));
   const hasContainer = input.targets.some((target) => target.member === member.name && target.container !== undefined);
   if (isLive || hasContainer) return [];
@@ -148,33 +146,24 @@ const NEW_HOST_NOTE =
   'an existing host keeps its listen URLs. Only on a new or reinstalled host, or for a new address, set these, and add any URL that local clients use';
 
 /** A complete command line must have listen URLs, even if they are unknown. */
-export function keptListenerNotes({ targets }: PlanInput, { name }: MemberPlan): string[] {
+export function keptListenerNotes({ targets }: PlanInput, { name }: MemberSettings): string[] {
   const { clientUrls, listenClientUrls } = targets.find(({ member }) => member === name) ?? {};
   const hadUnknownListeners = clientUrls !== undefined && listenClientUrls === undefined;
   return hadUnknownListeners ? ['if it had other listen URLs, such as one on 127.0.0.1, keep those in place of these'] : [];
 }
 
-function containerVolumeNotes({ platform, targets }: PlanInput): string[] {
+export function containerVolumeNotes({ platform, targets }: PlanInput): string[] {
   const moved = platform === 'docker' ? targets.find(({ movedFrom }) => movedFrom !== undefined) : undefined;
   if (moved === undefined) return [];
   return [`the volume at ${(moved.inside ?? moved).dataDir} in the container must be ${moved.dataDir}, instead of ${moved.movedFrom}`];
 }
 
-function manifestPairsOf(member: MemberPlan): Pair[] {
+export function manifestPairsOf(member: MemberSettings): Pair[] {
   const shown = hasDefaultIdentity(member) ? DIRECTORY_SETTINGS : IN_MANIFEST;
   return pairsOf(member).filter(([name]) => shown.test(name));
 }
 
-/** Without this, `kubeadm upgrade` points the volume back to the old directory. */
-export function kubeadmConfigReminders(input: PlanInput, members: readonly MemberPlan[]): Step[] {
-  const moved = input.platform === 'kubeadm' ? members.filter((member) => volumeSteps(input, [member]).length > 0) : [];
-  return moved.map(({ dataDir }) => ({
-    title: `Set etcd.local.dataDir to ${dataDir} in the ConfigMap kubeadm-config, or \`kubeadm upgrade\` starts etcd on the old data`,
-    commands: [],
-  }));
-}
-
-function manifestSettingsOf(input: PlanInput, members: readonly MemberPlan[]): SettingsForm {
+function manifestSettingsOf(input: PlanInput, members: readonly MemberSettings[]): SettingsForm {
   const { unit = 'etcd', host, targets } = input;
   const directories = [...new Set(members.map(({ dataDir }) => dataDir))].join(' or ');
   const paths = targets.some(({ inside }) => inside !== undefined) ? 'hostPath' : 'hostPath and the mountPath';
@@ -192,7 +181,7 @@ function manifestSettingsOf(input: PlanInput, members: readonly MemberPlan[]): S
 }
 
 /** On kubeadm, a new data directory replaces the old one as the volume of the pod. */
-function volumeSteps({ targets, unit = 'etcd' }: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+export function volumeSteps({ targets, unit = 'etcd' }: PlanInput, members: readonly MemberSettings[]): PlanStep[] {
   return members.flatMap((member) => {
     const { movedFrom, inside } = targets.find((target) => target.member === member.name) ?? {};
     if (movedFrom === undefined || inside === undefined) return [];
@@ -212,13 +201,13 @@ function volumeSteps({ targets, unit = 'etcd' }: PlanInput, members: readonly Me
 }
 
 /** etcd would start the restored database with the old log. */
-function staleWalNotes({ targets }: PlanInput): string[] {
+export function staleWalNotes({ targets }: PlanInput): string[] {
   const walDir = targets.find(({ staleWalDir }) => staleWalDir !== undefined)?.staleWalDir;
   return walDir === undefined ? [] : [`remove the wal-dir setting: ${walDir} has the old WAL, and the new one is in the data directory`];
 }
 
 /** Such a member was not named by the operator. etcd starts it under the name and peer URL of any manifest, as after etcdutl. */
-function hasDefaultIdentity({ name, peerUrls }: MemberPlan): boolean {
+function hasDefaultIdentity({ name, peerUrls }: MemberSettings): boolean {
   return name === DEFAULT_NAME && peerUrls.join(',') === DEFAULT_PEER_URL;
 }
 
@@ -235,97 +224,11 @@ const DIRECTORY_SETTINGS = /^(?:data-dir|wal-dir)$/u;
 const MANIFEST_REASON =
   'from a different directory, etcd would serve the old data or an empty database. The --initial-cluster settings can stay as they are: etcd ignores them once it has data';
 
-function manifestLine([name, value]: Pair): string {
+export function manifestLine([name, value]: Pair): string {
   const flag = `--${name}=${value}`;
   return `- ${/^[\w=:,./@%+-]+$/u.test(flag) ? flag : quote(flag)}`;
 }
 
-function pairsOf({ flags }: MemberPlan): Pair[] {
+export function pairsOf({ flags }: MemberSettings): Pair[] {
   return flags.map((flag) => [flag.slice(2, flag.indexOf('=')), flag.slice(flag.indexOf('=') + 1)]);
-}
-
-// Lists only the settings that this host's etcd must change to start a restored member. Pure.
-
-/** If an advertised URL stays, so does its listen URL, which may be wider. */
-const ADVERTISED_AS: Readonly<Record<string, string>> = {
-  'listen-peer-urls': 'initial-advertise-peer-urls',
-  'listen-client-urls': 'advertise-client-urls',
-};
-
-export function settingsToChange(input: PlanInput, members: readonly MemberPlan[]): Step[] {
-  const hasFlagsInStart = input.platform === 'plain' && !isInContainer(input);
-  const changes =
-    hasFlagsInStart || keepsUnseenSettings(input) ? [] : members.flatMap((member) => changesFor(input, member, members.length > 1));
-  const removals = staleWalNotes(input).map((note) => ({ title: `In etcd's settings, ${note}`, commands: [] }));
-  return [...removals, ...changes];
-}
-
-function changesFor(input: PlanInput, member: MemberPlan, isOneOfSeveral: boolean): Step[] {
-  const current = input.host?.nextSettings?.[member.name];
-  const owner = isOneOfSeveral ? ` for member ${member.name}` : '';
-  return input.platform === 'kubeadm' ? manifestChanges(input, member, current, owner) : serviceChanges(input, member, current, owner);
-}
-
-function serviceChanges(input: PlanInput, member: MemberPlan, current: UsedSettings | undefined, owner: string): Step[] {
-  const { platform, settings: file, form = 'flag' } = input;
-  const volumes = containerVolumeNotes(input).map((note) => ({ title: `Change the container: ${note}`, commands: [] }));
-  const pairs = current === undefined ? servicePairsOf(input, member) : pairsOf(member);
-  // With `existing`, etcd never reads the token.
-  const wanted = pairs.filter(([name]) => name !== 'initial-cluster-token');
-  const changed = differing(wanted, current);
-  if (changed.length === 0) return volumes;
-
-  const isInUnit = platform === 'systemd' && file === undefined;
-  const location = file ?? (isInUnit ? "etcd's unit" : "etcd's container");
-  const setThem = {
-    title: `Set these${owner} in ${location}, and keep its other settings`,
-    commands: changed.map(FORMS[form]),
-    notes: [...conflictNotes(changed, form, current), ...(current === undefined ? newHostNotes(input, member) : [])],
-  };
-  return [...volumes, setThem, ...(isInUnit ? [{ title: 'Reload the unit', commands: ['systemctl daemon-reload'] }] : [])];
-}
-
-/** The settings are in the sentence, because the result of a restore must fit one screen. */
-function newHostNotes(input: PlanInput, member: MemberPlan): string[] {
-  const settings = newHostPairsOf(input, member).map(FORMS[input.form ?? 'flag']);
-  return settings.length === 0 ? [] : [`only a new or reinstalled host needs ${settings.join(' and ')}`];
-}
-
-function manifestChanges(input: PlanInput, member: MemberPlan, current: UsedSettings | undefined, owner: string): Step[] {
-  const { unit = 'etcd', host, targets } = input;
-  const volumes = volumeSteps(input, [member]).map(({ commands }) => ({
-    title: "Point etcd's volume to the new directory; if nothing is printed, edit it",
-    commands: [and(...commands)],
-  }));
-  const changed = differing(manifestPairsOf(member), current);
-  const target = targets.find((each) => each.member === member.name);
-  const isInPlace = target?.movedFrom === undefined && !changed.some(([name]) => name === 'data-dir');
-  const isVolumeRight = volumes.length > 0 || isInPlace;
-  if (changed.length === 0 && isVolumeRight) return volumes;
-
-  const manifest = host?.isManifestMissing === true ? "etcd's manifest" : heldPathOf(unit);
-  const paths = target?.inside === undefined ? 'hostPath and the mountPath' : 'hostPath';
-  const setThem = {
-    title: `Set these${owner} in ${manifest}, once each`,
-    commands: changed.map(manifestLine),
-    notes: isVolumeRight ? [] : [`the ${paths} of the data volume must be ${member.dataDir}`],
-  };
-  return [...volumes, setThem];
-}
-
-/** @param current undefined if the settings are unknown */
-function differing(wanted: readonly Pair[], current: UsedSettings | undefined): readonly Pair[] {
-  if (current === undefined) return wanted;
-  const sorted = (list: string | undefined): string | undefined => list?.split(',').toSorted().join(',');
-  const same = new Set(wanted.filter(([name, value]) => sorted(settingOf(current, name)) === sorted(value)).map(([name]) => name));
-  return wanted.filter(([name]) => !same.has(ADVERTISED_AS[name] ?? name));
-}
-
-/** etcd rejects a setting that it gets both as a flag and as an environment variable. */
-function conflictNotes(changed: readonly Pair[], form: Setting['source'], current: UsedSettings | undefined): string[] {
-  if (form === 'file') return [];
-  if (current === undefined) return ['etcd rejects a setting that is both a flag and a variable'];
-  const inOtherForm = current.settings.filter(({ name, source }) => source !== form && changed.some(([each]) => each === name));
-  const names = new Set(inOtherForm.map(({ name, source }) => (source === 'flag' ? `--${name}` : variableOf(name))));
-  return names.size === 0 ? [] : [`also remove ${[...names].join(', ')}: etcd rejects a setting that it gets twice`];
 }

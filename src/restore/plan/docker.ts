@@ -2,7 +2,7 @@
 import { isGeneric } from '../../platform/instances/match.ts';
 import { quote } from '../../util/quote.ts';
 import { command } from './step.ts';
-import type { MemberPlan, PlanInput } from './types.ts';
+import type { MemberSettings, PlanInput } from './types.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 
 export function isContainerUnknown({ platform, unit }: PlanInput): boolean {
@@ -32,7 +32,7 @@ export function endpointsFromContainer({ isFromContainer, cluster, endpoints = [
 }
 
 /** Returns one shell word with the endpoints of the restored members. A host cannot resolve the service names that containers advertise. */
-export function shellEndpointsOf(input: PlanInput, members: readonly MemberPlan[]): string {
+export function shellEndpointsOf(input: PlanInput, members: readonly MemberSettings[]): string {
   const ofContainers = members.map(({ name }) => input.targets.find(({ member }) => member === name)?.container?.shellEndpoint);
   if (ofContainers.some((word) => word !== undefined))
     return members.map(({ clientUrls }, index) => ofContainers[index] ?? quote(clientUrls.join(','))).join(',');

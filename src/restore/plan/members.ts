@@ -9,21 +9,36 @@ import { previousInitialCluster } from '../build/targets.ts';
 import { etcdutlProcedure, fetchCommands, restoreArgv, sourceCommandOn } from './commands.ts';
 import { endpointsFromContainer } from './docker.ts';
 import { command } from './step.ts';
-import type { MemberPlan, PlanInput, PlanTarget } from './types.ts';
+import type { MemberPlan, MemberSettings, PlanInput, PlanTarget } from './types.ts';
 
 export function memberPlans(input: PlanInput): MemberPlan[] {
-  const byName = input.cluster.members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
-  return byName.flatMap((member) => {
-    const target = input.targets.find(({ member: name }) => name === member.name);
-    return target === undefined ? [] : [memberPlan(input, member, target)];
+  return membersByName(input).map(([member, target]) => {
+    const { dataDir, walDir, here, occupied } = target;
+    const locations = { members: [member.name], dataDir, walDir, here: here === true, replace: occupied !== false };
+    return {
+      ...settingsOf(input, member, target),
+      fetch: fetchCommands(input, member, target),
+      restore: sourceCommandOn(input, locations.here, restoreArgv(input, locations).slice(1)),
+      etcdutl: etcdutlProcedure(input, member, target),
+    };
   });
 }
 
-function memberPlan(input: PlanInput, member: NewMember, target: PlanTarget): MemberPlan {
+export function memberSettings(input: PlanInput): MemberSettings[] {
+  return membersByName(input).map(([member, target]) => settingsOf(input, member, target));
+}
+
+function membersByName({ cluster, targets }: PlanInput): [NewMember, PlanTarget][] {
+  const byName = cluster.members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  return byName.flatMap((member) => {
+    const target = targets.find(({ member: name }) => name === member.name);
+    return target === undefined ? [] : [[member, target]];
+  });
+}
+
+function settingsOf(input: PlanInput, member: NewMember, target: PlanTarget): MemberSettings {
   const { dataDir, walDir, here } = target;
   const clientUrls = clientUrlsOf(input, target);
-  const settings = etcdSettings(input, member, target, clientUrls);
-  const locations = { members: [member.name], dataDir, walDir, here: here === true, replace: target.occupied !== false };
   return {
     name: member.name,
     id: input.areIdsUnknown === true ? undefined : member.id.toString(16),
@@ -33,10 +48,7 @@ function memberPlan(input: PlanInput, member: NewMember, target: PlanTarget): Me
     here,
     dataDir,
     walDir,
-    fetch: fetchCommands(input, member, target),
-    restore: sourceCommandOn(input, locations.here, restoreArgv(input, locations).slice(1)),
-    etcdutl: etcdutlProcedure(input, member, target),
-    ...writtenSettings(settings),
+    ...writtenSettings(etcdSettings(input, member, target, clientUrls)),
   };
 }
 
@@ -107,8 +119,13 @@ function guessedClientUrls({ cluster, oldMembers = [] }: PlanInput, wanted: stri
   return [];
 }
 
+export function guessedUrlWarnings(input: PlanInput): string[] {
+  const isGuessed = ({ member, clientUrls }: PlanTarget): boolean => (clientUrls ?? knownClientUrls(input, member)) === undefined;
+  return input.targets.some(isGuessed) ? ['the client URLs are guessed from the peer ports: change them if needed'] : [];
+}
+
 /** @returns the configured endpoints on the member's host; undefined if there are none, or if several members share the host */
-export function knownClientUrls(input: PlanInput, member: string): readonly string[] | undefined {
+function knownClientUrls(input: PlanInput, member: string): readonly string[] | undefined {
   const hosts = urlsOf(input, member).map(hostOf);
   const shared = input.cluster.members.some(({ name, peerUrls }) => name !== member && peerUrls.some((url) => hosts.includes(hostOf(url))));
   const found = shared ? [] : (input.endpoints ?? []).filter((url) => hosts.includes(hostOf(url)));
@@ -145,7 +162,7 @@ export function lostTlsWarnings(input: PlanInput): string[] {
   const { platform, oldMembers = [] } = input;
   const keepsOwnUrls = platform === 'statefulset' || PLATFORM_TABLE[platform].rancher !== undefined;
   if (keepsOwnUrls) return [];
-  const plainUrls = memberPlans(input).flatMap(({ clientUrls }) => (losesTls(input, clientUrls) ? clientUrls : []));
+  const plainUrls = memberSettings(input).flatMap(({ clientUrls }) => (losesTls(input, clientUrls) ? clientUrls : []));
   if (plainUrls.length === 0) return [];
   const risk = `the old cluster used https, but these steps serve its data at ${plainUrls.join(', ')}, without TLS and without checking client certificates`;
   const certificates = 'start etcd with its certificate flags';

@@ -46,9 +46,8 @@ function formerMembersOf({ oldMembers = [], replacement, cluster }: PlanInput): 
 export function withOldMembers(steps: readonly PlanStep[], input: PlanInput, members: readonly MemberPlan[]): readonly PlanStep[] {
   const { omitted = [], original = [] } = input.replacement ?? {};
   const { rejoining = [] } = input;
-  const isAfterRestore = input.host !== undefined;
   const hasOtherMembers = omitted.length + rejoining.length + original.length + formerMembersOf(input).length > 0;
-  if (isAfterRestore || !hasOtherMembers) return steps;
+  if (!hasOtherMembers) return steps;
   const toStop = [
     ...rejoining.filter(({ isSilent }) => !isSilent),
     ...omitted.filter((member) => !rejoining.some(({ name }) => name === member.name)),

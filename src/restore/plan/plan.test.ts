@@ -5,12 +5,13 @@ import { PLATFORMS } from '../../platform/platform-table.ts';
 import { changeHostPath } from '../../platform/static-pods.ts';
 import { type PlanJson, type PlanStepJson, withLines } from '../../../test/support/command-forms.ts';
 import { planRestore } from './plan.ts';
+import { remainingSteps } from './remaining.ts';
 import type { HostState, PlanInput, PlanStep, PlanTarget } from './types.ts';
 
 const planOf = (input: PlanInput): PlanJson => withLines(planRestore(input));
 
-const names = ({ steps }: PlanJson): string[] => [...new Set(steps.map(({ name }) => name))];
-const stepOf = (plan: PlanJson, name: string): PlanStepJson => {
+const names = ({ steps }: Pick<PlanJson, 'steps'>): string[] => [...new Set(steps.map(({ name }) => name))];
+const stepOf = (plan: Pick<PlanJson, 'steps'>, name: string): PlanStepJson => {
   const found = plan.steps.find((each) => each.name === name);
   if (found === undefined) throw new Error(`no step ${name}`);
   return found;
@@ -36,10 +37,10 @@ describe('the steps after a restore', () => {
   };
   const MOVED = { dataDir: '/srv/new', movedFrom: '/var/lib/etcd', inside: { dataDir: '/var/lib/etcd', walDir: undefined } };
 
-  function after(platform: PlanInput['platform'], host: Partial<HostState>, target: Partial<PlanTarget> = {}): PlanJson {
-    const input = plannedInput({ platform, host: { ...STOPPED, ...host } }, 'default=http://localhost:2380');
-    const plan = planOf({ ...input, targets: [{ ...input.targets[0]!, ...target }] });
-    return { ...plan, steps: plan.steps.slice(plan.steps.findIndex(({ name }) => name === 'restore') + 1) };
+  function after(platform: PlanInput['platform'], host: Partial<HostState>, target: Partial<PlanTarget> = {}): Pick<PlanJson, 'steps'> {
+    const input = plannedInput({ platform }, 'default=http://localhost:2380');
+    const restored = { ...input, host: { ...STOPPED, ...host }, targets: [{ ...input.targets[0]!, ...target }] };
+    return withLines(remainingSteps(restored, ['default']));
   }
 
   test('stop nothing that a plan has stopped', () => {
@@ -670,7 +671,7 @@ describe('the revision bump', () => {
   test.each(['plain', 'systemd', 'kubeadm', 'k3s'] as const)('does not replace the restart of the clients on %s', (platform) => {
     for (const kubernetes of [true, false]) {
       const { steps } = planOf(plannedInput({ platform, ...of(kubernetes) }));
-      expect(steps.at(-2)?.title).toBe('restart the clients that watch or cache keys, but not a running Patroni');
+      expect(steps.at(-2)?.name).toBe('restart-caches');
     }
   });
 });
@@ -680,7 +681,7 @@ test.each(['plain', 'systemd', 'kubeadm', 'k3s'] as const)('with authentication,
     const plan = planOf(plannedInput({ platform, source: plannedSource({ auth }) }));
     expect(stepOf(plan, 'restart-logins').title).toBe('restart each client that logs in with a password, Patroni too');
     expect(stepOf(plan, 'restart-logins').notes.join()).toContain('stop Patroni on the standbys, restart it on the primary');
-    expect(stepOf(plan, 'restart-caches').title).toBe('restart the clients that watch or cache keys');
+    expect(stepOf(plan, 'restart-caches').title).not.toContain('Patroni');
   }
 });
 

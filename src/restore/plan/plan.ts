@@ -5,9 +5,8 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { formatBytes } from '../../util/units.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
 import { initialClusterOf } from '../build/identity.ts';
-import { withClientSteps } from './clients.ts';
 import { prepareHosts, sourceCommand } from './commands.ts';
-import { knownClientUrls, lostTlsWarnings, memberPlans } from './members.ts';
+import { guessedUrlWarnings, lostTlsWarnings, memberPlans } from './members.ts';
 import { withOldMembers } from './old-members.ts';
 import { managedSteps, managedWarning, rancherSteps } from './rancher.ts';
 import { command } from './step.ts';
@@ -39,12 +38,12 @@ export function planRestore(input: PlanInput): RestorePlan {
 
 function planParts(input: PlanInput): PlanParts {
   const pods = input.planPods?.(input);
-  if (pods !== undefined) return { ...pods, steps: withClientSteps(pods.steps, input, []) };
+  if (pods !== undefined) return pods;
   const { rancher } = PLATFORM_TABLE[input.platform];
   const stepsOnRancher = input.rancherNode?.managedBy === undefined ? rancherSteps : managedSteps;
-  if (rancher !== undefined) return { members: [], steps: withClientSteps(stepsOnRancher(input, rancher), input, []) };
+  if (rancher !== undefined) return { members: [], steps: stepsOnRancher(input, rancher) };
   const members = memberPlans(input);
-  return { members, steps: withOldMembers(withClientSteps(memberSteps(input, members), input, members), input, members) };
+  return { members, steps: withOldMembers(memberSteps(input, members), input, members) };
 }
 
 const REVISION_CACHE_REASON = 'API servers, kubelets and controllers cache revisions, and miss changes when the revision goes backward';
@@ -70,9 +69,6 @@ function planRevisionBump({ source, content, platform }: PlanInput): PlannedRevi
 
 // Builds the warnings shown before the first step, and the list of what a snapshot does not contain.
 
-/** This warning is also shown after a restore, which prints the etcd settings without the other warnings. */
-export const GUESSED_CLIENT_URLS_WARNING = 'the client URLs are guessed from the peer ports: change them if needed';
-
 export function warnings(input: PlanInput): string[] {
   const { source, cluster, targets, platform, minor } = input;
   const { members } = cluster;
@@ -82,7 +78,6 @@ export function warnings(input: PlanInput): string[] {
   // The pods keep their addresses and certificates.
   const isMoved = native && platform !== 'statefulset';
   const https = members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith('https:')));
-  const guessed = targets.some(({ member, clientUrls }) => clientUrls === undefined && knownClientUrls(input, member) === undefined);
   const all: readonly (readonly [boolean, string])[] = [
     [
       input.takesOverOriginal === true,
@@ -118,7 +113,6 @@ export function warnings(input: PlanInput): string[] {
       `a cluster of ${members.length} members tolerates no more failures than a cluster of ${members.length - 1}: use an odd number of members`,
     ],
     [isMoved && https, 'the peer certificates must be valid for the hosts of these peer URLs, and signed by the same CA'],
-    [isMoved && guessed, GUESSED_CLIENT_URLS_WARNING],
     [
       platform !== 'statefulset' && input.fromPod === undefined && targets.length > 1 && targets.some(({ here }) => here !== true),
       `the plan assumes that the other hosts are set up like this one (${platform}${native ? `, etcd ${minor}` : ''})`,
@@ -128,6 +122,7 @@ export function warnings(input: PlanInput): string[] {
     ...(native || marker === undefined ? [] : [managedWarning(rancher, marker)]),
     ...lostTlsWarnings(input),
     ...all.flatMap(([applies, warning]) => (applies ? [warning] : [])),
+    ...(isMoved ? guessedUrlWarnings(input) : []),
   ];
 }
 

@@ -7,7 +7,7 @@
  * documentation of both (`etcd-snapshot`, `backup_restore`).
  */
 import { basename } from 'node:path/posix';
-import { setAsideCommand, startWithTimeout, waitForApiServer } from '../../platform/shell-commands.ts';
+import { setAsideCommand, waitForApiServer } from '../../platform/shell-commands.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { Rancher } from '../../platform/rancher.ts';
 import { noteWith } from '../../step.ts';
@@ -15,7 +15,7 @@ import { hostOf } from '../../util/net/host.ts';
 import { quote } from '../../util/quote.ts';
 import { and, pipe, withInput } from '../../util/script.ts';
 import { beforeRestoreSuffix, exportCommand, exportedFile, needsCopyToHosts } from './commands.ts';
-import { RESTART_CLIENTS, restartCaches, restartControllers } from './clients.ts';
+import { clientFactsOf, clientSteps } from './clients.ts';
 import { command, ssh, step } from './step.ts';
 import { exportToStagingDir, receiveOn, removalOf } from './staging.ts';
 import type { PlanInput, PlanStep } from './types.ts';
@@ -122,7 +122,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher): PlanStep[] {
         `in ${config} on each server, \`server:\` must point to the first server, port ${port}: without that setting, a server with no database would create a new cluster`,
       ],
     }),
-    restartAgents(restartCaches('servers'), rancher),
+    ...clientSteps(clientFactsOf(input, [], { lacksNewerObjects: true, rancher })),
     step({
       name: 'clean-up',
       title: 'remove the snapshot file',
@@ -134,19 +134,6 @@ export function rancherSteps(input: PlanInput, rancher: Rancher): PlanStep[] {
       ],
     }),
   ];
-}
-
-/** The kubelet is part of the agent process. On servers it is part of the server process, which an earlier step restarted. */
-function restartAgents(caches: PlanStep, { name: platform, kubectl }: Rancher): PlanStep {
-  return {
-    ...caches,
-    where: 'every agent, then a server that runs an API server',
-    commands: [startWithTimeout('restart', `${platform}-agent`), ...restartControllers(kubectl)],
-    notes: [
-      ...caches.notes,
-      `if a node that was set up after the backup reports "Node password rejected", run ${kubectl} -n kube-system delete secret NODE.node-password.${platform}, and restart the node's agent`,
-    ],
-  };
 }
 
 /** The host is unknown if the user gave no initial cluster. */
@@ -217,7 +204,7 @@ export function managedSteps(input: PlanInput, { server }: Rancher): PlanStep[] 
       where: RANCHER,
       decision: true,
     }),
-    RESTART_CLIENTS,
+    ...clientSteps(clientFactsOf(input, [], undefined)),
     step({
       name: 'clean-up',
       title: 'remove the snapshot file',

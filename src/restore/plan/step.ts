@@ -3,8 +3,9 @@ import type { Command } from '../../step.ts';
 import { memberText } from '../../util/names.ts';
 import { command, operands } from '../../util/quote.ts';
 import { runBy } from '../../util/script.ts';
-import type { MemberPlan, PlanStep } from './types.ts';
+import type { MemberSettings, PlanStep } from './types.ts';
 
+export const THIS_HOST = 'this host';
 export const EACH_MEMBER_HOST = "each member's host";
 
 type Optional = 'member' | 'notes' | 'commands' | 'answer';
@@ -13,7 +14,7 @@ export function step(fields: Omit<PlanStep, Optional> & Partial<Pick<PlanStep, O
   return { member: undefined, commands: [], answer: undefined, notes: [], ...fields };
 }
 
-export function whereOf({ name, host, here }: MemberPlan): string {
+export function whereOf({ name, host, here }: MemberSettings): string {
   return here === true ? `this host (${memberText(name)})` : `${name} (${host})`;
 }
 

@@ -7,31 +7,31 @@ import { WHERE_PHRASES } from '../../step.ts';
 import { plural } from '../../util/words.ts';
 import { STAGING_PARENT, STAGING_PREFIX } from '../build/paths.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
-import { copiedKeysNotes, proveReading, restoreArgv } from './commands.ts';
+import { copiedKeysNotes, proveReading, restoreArgv, stagesCopies } from './commands.ts';
 import { configureSteps, isInContainer, keptListenerNotes } from './configure.ts';
 import { includesHttps, LOST_TLS_NOTE, losesTls } from './members.ts';
-import { RESTART_CLIENTS, restartCaches } from './clients.ts';
-import { command, EACH_MEMBER_HOST, step, whereOf } from './step.ts';
+import { clientFactsOf, clientSteps, type KubernetesClients, sparingOtherKubernetes, stopClientsNotes } from './clients.ts';
+import { command, EACH_MEMBER_HOST, step, THIS_HOST, whereOf } from './step.ts';
 import { removalOf } from './staging.ts';
-import type { HostState, MemberPlan, PlanInput, PlanStep } from './types.ts';
+import type { MemberPlan, MemberSettings, PlanInput, PlanStep } from './types.ts';
 import { containerStartOf, isContainerUnknown, shellEndpointsOf, unreachableContainerNotes } from './docker.ts';
 
 const ADD_CERTIFICATES_NOTE = 'add --cacert, and --cert and --key if etcd requires a client certificate';
-const THIS_HOST = 'this host';
 const API_SERVERS = 'every host with an API server';
 
 export function memberSteps(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
   return [
     ...fetchSteps(input, members),
     ...proveReading(input, members),
-    ...(input.host === undefined
-      ? [...moveCopies(input), stopOwnClients(input), stopMembers(input), ...restoreSteps(input, members)]
-      : [...restoreSteps(input, members), ...moveCopies(input), ...remainingStops(input, input.host)]),
+    ...moveCopies(input),
+    stopClients(input),
+    stopMembers(input),
+    ...restoreSteps(input, members),
     ...configureSteps(input, members),
     ...startMembers(input, members),
     check(input, members),
-    hasApiServers(input) ? forOwnKubernetes(input, startClients(input)) : startClients(input),
-    input.source.kubernetes === false ? RESTART_CLIENTS : forOwnKubernetes(input, restartCaches('API servers')),
+    startClients(input),
+    ...clientSteps(clientFactsOf(input, members, input.source.kubernetes === false ? undefined : kubernetesClientsOf(input))),
     cleanUp(input, members),
   ];
 }
@@ -64,19 +64,20 @@ export function hasApiServers({ platform, source, apiServer }: PlanInput): boole
   return source.kubernetes !== false || (apiServer?.usesThisEtcd ?? platform === 'kubeadm');
 }
 
-export function usesOtherKubernetes({ apiServer }: PlanInput): boolean {
-  return apiServer?.usesThisEtcd === false;
+export function usesOtherKubernetes(input: PlanInput): boolean {
+  return otherEtcdOf(input) !== undefined;
 }
 
-/** If this host belongs to a different Kubernetes cluster, the commands would act on that one. */
-function forOwnKubernetes({ apiServer }: PlanInput, planned: PlanStep): PlanStep {
-  if (apiServer?.usesThisEtcd !== false) return planned;
-  const note = `do this only in the Kubernetes cluster that keeps its data in this etcd. The API server on this host uses ${apiServer.uses}: leave it alone, unless that leads to this etcd`;
-  return { ...planned, commands: [], answer: undefined, notes: [note] };
+function otherEtcdOf({ apiServer }: PlanInput): string | undefined {
+  return apiServer?.usesThisEtcd === false ? apiServer.uses : undefined;
+}
+
+export function kubernetesClientsOf(input: PlanInput): KubernetesClients {
+  return { lacksNewerObjects: true, otherEtcd: otherEtcdOf(input) };
 }
 
 /** Moving a manifest away does not stop a pod that a copy defines too. */
-function moveCopies({ copiedManifests = [] }: PlanInput): PlanStep[] {
+export function moveCopies({ copiedManifests = [] }: PlanInput): PlanStep[] {
   return copiedManifests.map((copied) => {
     const { notes = [], ...move } = moveCopiesStep(copied);
     const why = describeCopies(copied.manifest, copied.copies);
@@ -84,50 +85,35 @@ function moveCopies({ copiedManifests = [] }: PlanInput): PlanStep[] {
   });
 }
 
-function stopOwnClients(input: PlanInput): PlanStep {
-  return hasApiServers(input) ? forOwnKubernetes(input, stopClients(input)) : stopClients(input);
-}
-
-/** After a restore, only what still runs is stopped. */
-function remainingStops(input: PlanInput, { mustStopEtcd, runningOn, startedPods, knownPods, oldVoters }: HostState): PlanStep[] {
-  const steps: PlanStep[] = [];
-  const hasStartedPods = hasApiServers(input) && startedPods.length > 0 && input.apiServer?.usesThisEtcd !== false;
-  const hasHeldPods = hasApiServers(input) && knownPods.length > startedPods.length;
-  if (hasStartedPods) steps.push({ ...stopClients(input), commands: killPods(startedPods), notes: [] });
-  else if (runningOn !== undefined && !hasHeldPods) steps.push({ ...stopOwnClients(input), commands: [], answer: undefined, notes: [] });
-  if (!mustStopEtcd) return steps;
-
-  const stop = stopMembers(input);
-  const others = 'stop the other members of the old cluster too. Do not start one again unless it has restored data';
-  const why = 'it must not run while its data or settings change';
-  return [...steps, { ...stop, why, where: THIS_HOST, notes: [...stop.notes, ...(oldVoters > 1 ? [others] : [])] }];
-}
-
-function stopClients(input: PlanInput): PlanStep {
-  const { platform, source } = input;
+export function stopClients(input: PlanInput): PlanStep {
   const common = {
     name: 'stop-clients',
     why: 'new writes would be lost in the restore, and clients would act on a partially restored cluster',
   } as const;
-  if (!hasApiServers(input)) return step({ ...common, title: 'stop everything that writes to this cluster', where: WHERE_PHRASES.clients });
+  const stop = hasApiServers(input)
+    ? sparingOtherKubernetes(step({ ...common, ...stopApiServers(input) }), otherEtcdOf(input))
+    : step({ ...common, title: 'stop everything that writes to this cluster', where: WHERE_PHRASES.clients });
+  return { ...stop, notes: [...stop.notes, ...stopClientsNotes(input)] };
+}
+
+function stopApiServers({ platform, source }: PlanInput): Omit<PlanStep, 'name' | 'why' | 'member'> {
   const certain = platform === 'kubeadm' || source.kubernetes === true;
   const otherSetupNote =
     'these commands are for kubeadm; on other setups, stop kube-apiserver, kube-controller-manager and kube-scheduler as you normally would';
-  return step({
-    ...common,
+  return {
     title: certain ? 'stop the API servers' : 'stop the clients (for Kubernetes, the API servers)',
     where: API_SERVERS,
     commands: killPods(CONTROL_PLANE),
     answer: PODS_GONE,
     notes: platform === 'kubeadm' ? [] : [otherSetupNote],
-  });
+  };
 }
 
 export function unitsOf({ unit = 'etcd', units = [] }: PlanInput): readonly string[] {
   return [...new Set([unit, ...units])];
 }
 
-function stopMembers(input: PlanInput): PlanStep {
+export function stopMembers(input: PlanInput): PlanStep {
   const stops = unitsOf(input).map(PLATFORM_TABLE[input.platform].stop);
   return step({
     name: 'stop-etcd',
@@ -191,7 +177,7 @@ function commonDirectories(members: readonly MemberPlan[]): Pick<MemberPlan, 'da
   return same && dataDir !== undefined && dataDir !== '' && walDir !== '' ? { dataDir, walDir } : undefined;
 }
 
-function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+export function startMembers(input: PlanInput, members: readonly MemberSettings[]): PlanStep[] {
   const { platform, quota } = input;
   const common = {
     name: 'start-etcd',
@@ -207,7 +193,7 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
   if (manualStart !== undefined) return [step({ ...common, where, notes: [manualStart] })];
   if (platform !== 'plain') return [step({ ...common, where, commands: unitsOf(input).flatMap(PLATFORM_TABLE[platform].start) })];
   const https = members.some(({ peerUrls, clientUrls }) => includesHttps([...peerUrls, ...clientUrls]));
-  const tlsFlagsOf = ({ name }: MemberPlan): readonly string[] => (https && input.tlsFlags?.[name]) || [];
+  const tlsFlagsOf = ({ name }: MemberSettings): readonly string[] => (https && input.tlsFlags?.[name]) || [];
   const quotaFlags = quota === undefined ? [] : [`--quota-backend-bytes=${quota}`];
   const quotaNotes =
     quota === undefined ? ['if etcd had --quota-backend-bytes, add it: no backup records it, and the default is 2 GiB'] : [];
@@ -255,16 +241,16 @@ function accessFlagsOf(input: PlanInput): readonly string[] {
   return [...input.accessFlags, '--cacert', certificates.ca, '--cert', certificates.cert, '--key', certificates.key];
 }
 
-export function certificateNotes(input: PlanInput, members: readonly MemberPlan[]): string[] {
+export function certificateNotes(input: PlanInput, members: readonly MemberSettings[]): string[] {
   const hasCertificates = usesConfigFile(input) || hasTlsFlags(accessFlagsOf(input));
   return usesTls(members) && !hasCertificates ? [ADD_CERTIFICATES_NOTE] : [];
 }
 
-function usesTls(members: readonly MemberPlan[]): boolean {
+function usesTls(members: readonly MemberSettings[]): boolean {
   return members.some(({ clientUrls }) => includesHttps(clientUrls));
 }
 
-function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
+export function check(input: PlanInput, members: readonly MemberSettings[]): PlanStep {
   const first = members.find(({ here }) => here === true) ?? members[0];
   const record = ['--record', `${first?.dataDir ?? ''}.restore.json`];
   const access = accessFlagsOf(input);
@@ -294,7 +280,7 @@ function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
   });
 }
 
-function startClients(input: PlanInput): PlanStep {
+export function startClients(input: PlanInput): PlanStep {
   const common = {
     name: 'start-clients',
     why: 'do this only after the check, which cannot distinguish new writes from incorrect data',
@@ -304,7 +290,7 @@ function startClients(input: PlanInput): PlanStep {
   const others = CONTROL_PLANE.filter((pod) => !pods.includes(pod));
   // On kubeadm, each API server uses the etcd of its own host.
   const isOnlyMember = input.platform === 'kubeadm' && input.host !== undefined && input.cluster.members.length === 1;
-  return step({
+  const start = step({
     ...common,
     title: 'start the API servers',
     where: isOnlyMember ? THIS_HOST : API_SERVERS,
@@ -312,13 +298,15 @@ function startClients(input: PlanInput): PlanStep {
     answer: pods.includes('kube-apiserver') ? '"ok"' : undefined,
     notes: others.length === 0 ? [] : [`start ${others.join(', ')} in the way that you stopped them, or as your plan says`],
   });
+  return sparingOtherKubernetes(start, otherEtcdOf(input));
 }
 
-function cleanUp({ targets, peers, host, stagingDir }: PlanInput, members: readonly MemberPlan[]): PlanStep {
+export function cleanUp(input: PlanInput, members: readonly MemberSettings[]): PlanStep {
+  const { targets, peers, host, stagingDir } = input;
   const movesNothing = targets.every(({ occupied, walDir }) => occupied === false && walDir === undefined);
   const replaced = movesNothing ? [] : members.flatMap(({ dataDir, walDir }) => [dataDir, walDir ?? dataDir]);
   const formerDirectory = targets.find(({ here }) => here === true)?.movedFrom;
-  const isStaged = members.some(({ fetch }) => fetch.length > 0);
+  const isStaged = stagesCopies(input);
   // A restore does not know the staging directory of the plan that has led to it.
   const staged =
     host === undefined ? removalOf(stagingDir) : command('find', STAGING_PARENT, '-maxdepth', '1', '-name', `${STAGING_PREFIX}*`);

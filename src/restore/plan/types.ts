@@ -183,6 +183,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly planPods?: ((input: PlanInput) => PlanParts) | undefined;
 }
 
+export type InputAfterRestore = PlanInput & { readonly host: HostState };
+
 /** How the other hosts read the backup without this host's configuration. It contains no secret. */
 export interface PeerSource {
   /** They replace `sourceFlags`, and name no store that is a directory. */
@@ -236,7 +238,8 @@ export type EtcdutlProcedure =
   | { readonly possible: true; readonly commands: readonly Command[]; readonly notes: readonly Note[] }
   | { readonly possible: false; readonly reason: string };
 
-export interface MemberPlan {
+/** Where a restored member is, and the settings with which it starts. */
+export interface MemberSettings {
   readonly name: string;
   /** The member ID in hexadecimal. Undefined if the plan has no cluster ID. */
   readonly id: string | undefined;
@@ -247,13 +250,16 @@ export interface MemberPlan {
   readonly here: boolean | undefined;
   readonly dataDir: string;
   readonly walDir: string | undefined;
+  readonly flags: readonly string[];
+  /** The same settings as `flags`, as environment variables. etcd rejects a setting that is given in both forms. */
+  readonly environment: Readonly<Record<string, string>>;
+}
+
+export interface MemberPlan extends MemberSettings {
   /** The commands that copy the backup to the member's host. Empty if that host can read a store. */
   readonly fetch: readonly Command[];
   readonly restore: string;
   readonly etcdutl: EtcdutlProcedure;
-  readonly flags: readonly string[];
-  /** The same settings as `flags`, as environment variables. etcd rejects a setting that is given in both forms. */
-  readonly environment: Readonly<Record<string, string>>;
 }
 
 export interface RestorePlan {

@@ -154,7 +154,7 @@ function patternOf(set: EtcdStatefulSet, members: readonly PodMember[], given: M
   return memberOf(set, pod, named, given);
 }
 
-// Detects configurations in which a restored StatefulSet would not start, or would lose the restored data. Pure.
+// Detects configurations in which a restored StatefulSet would not start, or would lose the restored data.
 
 /** @throws WardenError `refused` */
 export function refuseUnstartable(set: EtcdStatefulSet, members: number): void {

@@ -9,7 +9,7 @@ import { plural } from '../../../util/words.ts';
 import { command } from '../../../util/quote.ts';
 import { and, described, enclosed, loop, pipe } from '../../../util/script.ts';
 import { memberPlans } from '../members.ts';
-import { LOGINS_AFTER_ROLLBACK_NOTE, RESTART_CLIENTS, restartCaches } from '../clients.ts';
+import { clientFactsOf, clientSteps, LOGINS_AFTER_ROLLBACK_NOTE, stopClientsNotes } from '../clients.ts';
 import { OPTIONAL_BACKUP_NOTE, step } from '../step.ts';
 import type { PlanInput, PlanParts, PlanStep } from '../types.ts';
 import { argoOf, fluxOf, gitOpsOf } from './gitops.ts';
@@ -82,6 +82,7 @@ function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[]): PlanStep[
       title: 'stop everything that writes to this cluster',
       why: 'new writes would be lost in the restore, and clients would act on a partially restored cluster',
       where: WHERE_PHRASES.clients,
+      notes: stopClientsNotes(input),
     }),
     step({
       name: 'stop-etcd',
@@ -125,7 +126,7 @@ function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[]): PlanStep[
       why: 'do this only after the check, which cannot distinguish new writes from incorrect data',
       where: WHERE_PHRASES.sameClients,
     }),
-    input.source.kubernetes === true ? restartCaches('API servers') : RESTART_CLIENTS,
+    ...clientSteps(clientFactsOf(input, [], input.source.kubernetes === true ? { lacksNewerObjects: true } : undefined)),
     step({
       name: 'resume-gitops',
       title: gitOps.length === 0 ? 'resume Argo CD or Flux, if you paused it' : `resume ${controllerNames(gitOps)}`,
