@@ -1,21 +1,20 @@
 /** Combines the scans of several stores into one catalog. */
-import { timeOfId } from '../format/ids.ts';
 import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import { dataKey } from '../format/object-keys.ts';
-import { parseLegacyDisagreement } from '../format/stored-texts.ts';
 import { isKnownTo, type Succession } from '../format/succession.ts';
 import type { Acceptance, Manifest, Proof, StoredCheck } from '../format/types.ts';
-import { getOrCreate, maximum, pushAll } from '../util/values.ts';
-import { lastingDrillKeysOf, type LocatedCheck, locatedChecksOf, recordedDrillsOf, verdictOf } from './checks.ts';
+import { maximum, pushAll } from '../util/values.ts';
+import { type LocatedCheck, locatedChecksOf } from './checks.ts';
+import { verdictOf } from './copy-verdict.ts';
+import { lastingDrillKeysOf, recordedDrillsOf } from './drill-records.ts';
 import { decodeFact, type GenerationFact } from './generations/facts.ts';
 import { sortIntoGenerations } from './generations/generations.ts';
 import { ASSUMED_OWNER, withOwner } from './generations/owner.ts';
 import { successionsOf } from './generations/successions.ts';
-import { importTimesOf } from './history/import-times.ts';
 import { type FilesHolders, filesHoldersOf, filesStateOf } from './host-files.ts';
-import { differenceOf, holdersOf } from './majority.ts';
 import type { FoundCheck, StoreScan } from './scan.ts';
 import type { Anomaly, Backup, Catalog, Copy, Leftover } from './types.ts';
+import { type Upgrade, upgradeAmong } from './upgrade.ts';
 
 export function assembleCatalog(cluster: string, scans: readonly StoreScan[], unreachable: Catalog['unreachable']): Catalog {
   const anomalies = scans.flatMap((scan) => [...scan.anomalies, ...dataWithoutManifest(scan)]);
@@ -232,66 +231,4 @@ function idOfObject(key: string): string {
 
 function distinct<T extends Acceptance | StoredCheck>(facts: readonly T[]): T[] {
   return [...new Map(facts.map((each) => [JSON.stringify(each), each])).values()];
-}
-
-// Derives what older manifests and checks lack, in one step before backups are assembled. The manifest itself is never
-// changed: it may be signed, and a copy must write what was stored. Pure.
-//
-// | stored                                                    | read as                                                    |
-// |-----------------------------------------------------------|------------------------------------------------------------|
-// | suspect, only because members had different data          | good, if it has the data of a majority                     |
-// | an import with the modification time of its file          | the time in its name; undated, if a copy has set that time |
-// | no `host`                                                 | the host of its files                                      |
-
-/** The manifest's verdict, or that of a later check. */
-interface StoredVerdict {
-  readonly suspect: string | undefined;
-  readonly proof: Proof | undefined;
-}
-
-type Verdict = Pick<Backup, 'suspect' | 'difference'>;
-
-type Upgrade = (manifest: Manifest, stored: StoredVerdict) => Verdict & Pick<Backup, 'timeMs' | 'undated' | 'host'>;
-
-/** @param manifests one for each backup of the cluster, because the others supply what a manifest lacks */
-function upgradeAmong(manifests: readonly Manifest[]): Upgrade {
-  const membersByGeneration = namedMembersOf(manifests);
-  const importTimes = importTimesOf(manifests);
-  return (manifest, stored) => {
-    const host = manifest.host ?? manifest.files?.host;
-    const voters = membersByGeneration.get(manifest.lineage)?.size ?? 0;
-    return {
-      timeMs: timeOfId(manifest.id)!,
-      ...importTimes.get(manifest.id),
-      ...(host !== undefined && { host }),
-      ...upgradeVerdict(manifest, stored, voters),
-    };
-  };
-}
-
-/** Returns the members that the backups of each generation name. They stand in for a missing number of voters. */
-function namedMembersOf(manifests: readonly Manifest[]): ReadonlyMap<string, ReadonlySet<string>> {
-  const named = new Map<string, Set<string>>();
-  for (const manifest of manifests) {
-    const names = getOrCreate(named, manifest.lineage, () => new Set<string>());
-    for (const name of holdersOf(manifest, manifest.proof)) names.add(name);
-    for (const name of manifest.disagreement?.members ?? []) names.add(name);
-  }
-  return named;
-}
-
-function upgradeVerdict(manifest: Manifest, { suspect, proof }: StoredVerdict, voters: number): Verdict {
-  const { disagreement } = manifest;
-  if (suspect === undefined) {
-    if (disagreement?.wrong === undefined) return { suspect };
-    return { suspect, difference: differenceOf(manifest, proof, disagreement.members) };
-  }
-
-  const namedInReason = parseLegacyDisagreement(suspect);
-  if (namedInReason === undefined) return { suspect };
-  // A check names the members only in the text of its reason.
-  const others = disagreement?.members ?? namedInReason;
-  const holders = holdersOf(manifest, proof);
-  const isMajority = holders.length * 2 > Math.max(voters, holders.length + others.length);
-  return isMajority ? { suspect: undefined, difference: differenceOf(manifest, proof, others) } : { suspect };
 }

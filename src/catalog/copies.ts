@@ -3,6 +3,10 @@ import { timeOfId } from '../format/ids.ts';
 import { command } from '../util/quote.ts';
 import type { Backup, Catalog, Copy, StoreExpiry } from './types.ts';
 
+/** The clock of the store may be ahead of ours. */
+const MAX_CLOCK_SKEW_MS = 15 * 60_000;
+const MAX_SKEW_SHARE = 0.02;
+
 /** Whether the store has both the manifest and the data of the backup. */
 export function hasCompleteCopy({ copies }: Backup, store: string): boolean {
   return copies.some((copy) => copy.store === store && copy.manifest === 'present' && copy.data === 'present');
@@ -30,6 +34,10 @@ export function possibleSourcesOf(backup: Backup): string[] {
   return [...sourcesOf(backup), ...inDoubt.map(({ store }) => store)];
 }
 
+export function verifyHint(id: string): string {
+  return `verify the copies: \`${command('etcd-warden', 'verify', id)}\``;
+}
+
 /** Whether the manifest names this store, by its present or an earlier name. */
 export function isIntendedFor({ manifest, renamedStores = [] }: Backup, store: string): boolean {
   return manifest.stores.includes(store) || renamedStores.includes(store);
@@ -45,12 +53,6 @@ export function isFaulty({ state, incompleteOn = [] }: Backup, unreachable: Cata
   return state !== 'complete' && !isUnknown;
 }
 
-// Tells which copies a store may have expired or archived. They are neither lost nor missing. Pure.
-
-/** The clock of the store may be ahead of ours. */
-const MAX_CLOCK_SKEW_MS = 15 * 60_000;
-const MAX_SKEW_SHARE = 0.02;
-
 export function expiryOn({ expiries }: Pick<Catalog, 'expiries'>, store: string): StoreExpiry | undefined {
   return expiries?.find((expiry) => expiry.store === store);
 }
@@ -65,7 +67,7 @@ export function isArchivedOn({ archived }: Pick<Catalog, 'archived'>, store: str
   return archived?.get(store)?.has(id) === true;
 }
 
-/** Whether the backup is archived in this store, or old enough to expire there. */
+/** Whether the backup is archived in this store, or old enough to expire there. Such a copy is neither lost nor missing. */
 export function isRetiredOn(catalog: Catalog, store: string, id: string): boolean {
   if (isArchivedOn(catalog, store, id)) return true;
   const expiry = expiryOn(catalog, store);
@@ -74,8 +76,4 @@ export function isRetiredOn(catalog: Catalog, store: string, id: string): boolea
 
 export function shorter(a: number | undefined, b: number | undefined): number | undefined {
   return a === undefined || b === undefined ? (a ?? b) : Math.min(a, b);
-}
-
-export function verifyHint(id: string): string {
-  return `verify the copies: \`${command('etcd-warden', 'verify', id)}\``;
 }

@@ -9,8 +9,9 @@ import { closest } from '../util/suggestions.ts';
 import { DAY_MS, formatDuration, MINUTE_MS } from '../util/units.ts';
 import { backupsFor, countsFor, excludingMarkOf, MARKS, newestFor } from './choice.ts';
 import { requireLatestWithData } from './generations/emptied.ts';
-import { acceptedAlternativeTo, requireSignedMarks, unacceptedError } from './latest-checks.ts';
+import { acceptedAlternativeTo, unacceptedError } from './latest-checks.ts';
 import type { Backup, Catalog } from './types.ts';
+import { requireSignedMarks } from './unsigned-marks.ts';
 import { allRejectedText, unsignedBackups } from './unsigned.ts';
 
 /** The maximum number of candidates listed in an error. */

@@ -7,8 +7,9 @@ import { keepsFiles } from '../backup/cleanup/verdicts.ts';
 import { pendingCopiesFor } from '../backup/transfer/missing.ts';
 import { filesKey } from '../format/object-keys.ts';
 import { filesOnlyStoresOf } from './host-files.ts';
-import { readCatalog, withRenamedStores } from './load.ts';
+import { readCatalog } from './load.ts';
 import { sweepCluster } from './removal/sweep.ts';
+import { withRenamedStores } from './renamed-stores.ts';
 
 const { signal } = new AbortController();
 const at = (hour: number): string => `2026-11-22T${hour}:00:00.000Z`;

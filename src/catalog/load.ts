@@ -13,15 +13,15 @@ import { formatDurationShort } from '../util/units.ts';
 import { assembleCatalog } from './assemble.ts';
 import { type CatalogCache, fileCache } from './cache.ts';
 import { listClusters } from './clusters.ts';
-import { missingCopy } from './copies.ts';
 import { announcementsIn } from './generations/announcements.ts';
 import { decodeFact, factsOfKind } from './generations/facts.ts';
 import { readExpiries } from './lifecycle.ts';
 import { plainDataBanOf } from './plain-data.ts';
+import { withRenamedStores } from './renamed-stores.ts';
 import { withPrunedCopies } from './retention-view.ts';
 import { type ScanOptions, scanStore, type StoreScan } from './scan.ts';
 import { effectiveTrustOf, settingsOf, signedObjects, trustedScans, trustForListingOf } from './signing.ts';
-import type { Backup, Catalog, Trust } from './types.ts';
+import type { Catalog, Trust } from './types.ts';
 
 /** The stores have several cluster names, and nothing has selected one. */
 export class SeveralNames extends WardenError {
@@ -229,56 +229,4 @@ function lateStoreError(store: Store, code: ErrorCode, tookMs: number): WardenEr
   const why = trouble === undefined ? '' : `: ${trouble}`;
   const message = `${store.name} could not be listed within ${formatDurationShort(tookMs)}, although another store could${why}`;
   return new WardenError(code, message, { hint: 'this run continues without that store; `etcd-warden config check --connect` tests it' });
-}
-
-// A manifest names its stores, and never changes. This finds the stores that it means by names that no longer exist,
-// so that a renamed store cannot lose a copy unnoticed. Pure.
-//
-// For example, ten manifests name `disk` and `offsite`, and the configuration has `nas` and `offsite`. If `nas` holds
-// nine of these backups, it is the former `disk`, and lacks the tenth. If it holds none, it is a new store.
-
-export interface ConfiguredStores {
-  /** The names of all stores in the configuration file. */
-  readonly all: readonly string[];
-  /** The stores that get every new backup of the cluster. */
-  readonly targets: readonly string[];
-}
-
-export function withRenamedStores(catalog: Catalog, configured: ConfiguredStores): Catalog {
-  const series = Map.groupBy(catalog.backups, seriesOf);
-  const namedTogether = Array.from(series.values(), ([first]) => first!.manifest.stores);
-  const renamed = new Map(Array.from(series, ([key, backups]) => [key, renamedStoresOf(backups, namedTogether, configured)]));
-  return { ...catalog, backups: catalog.backups.map((backup) => withIntendedStores(backup, renamed.get(seriesOf(backup)) ?? [])) };
-}
-
-function seriesOf({ manifest }: Backup): string {
-  return manifest.stores.join();
-}
-
-/** @param backups their manifests name the same stores */
-function renamedStoresOf(
-  backups: readonly Backup[],
-  namedTogether: readonly (readonly string[])[],
-  { all, targets }: ConfiguredStores,
-): string[] {
-  const named = backups[0]!.manifest.stores;
-  const vanished = named.filter((name) => !all.includes(name));
-  const areDistinct = (one: string, other: string): boolean => namedTogether.some((names) => names.includes(one) && names.includes(other));
-  const holdsAny = (store: string): boolean => backups.some(({ copies }) => copies.some((copy) => copy.store === store));
-  const candidates = targets.filter((store) => vanished.some((name) => !areDistinct(name, store)) && holdsAny(store));
-  // Otherwise, one of them got its copies from `copy`, and was never meant to have the others.
-  return candidates.length <= vanished.length ? candidates : [];
-}
-
-function withIntendedStores(backup: Backup, renamedStores: readonly string[]): Backup {
-  if (renamedStores.length === 0) return backup;
-  const lacking = renamedStores.filter((store) => backup.copies.every((copy) => copy.store !== store));
-  if (lacking.length === 0 || backup.state === 'damaged') return { ...backup, renamedStores };
-  return {
-    ...backup,
-    renamedStores,
-    copies: [...backup.copies, ...lacking.map(missingCopy)],
-    state: 'partial',
-    incompleteOn: [...(backup.incompleteOn ?? []), ...lacking],
-  };
 }

@@ -1,8 +1,9 @@
 /** Tells where the newest backup of `verify` or `status` is not the one that `restore --latest` takes. Pure. */
 import { defectOf, newestFor } from './choice.ts';
 import { dataLossOf } from './generations/emptied.ts';
-import { acceptedAlternativeTo, discreditedAfter, unsignedAfter } from './latest-checks.ts';
+import { acceptedAlternativeTo } from './latest-checks.ts';
 import type { Backup, Catalog } from './types.ts';
+import { discreditedAfter, unsignedAfter } from './unsigned-marks.ts';
 
 export interface OtherRestoreChoice {
   /** The backup that `restore --latest` takes. Undefined if it refuses. */

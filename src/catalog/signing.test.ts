@@ -15,9 +15,9 @@ import { findBackup } from './find.ts';
 import { readCatalog } from './load.ts';
 import { otherRestoreChoiceOf } from './restore-latest.ts';
 import { signObjects } from './sign-existing.ts';
-import { requireSignedMarks } from './latest-checks.ts';
 import { digestOf } from './scan.ts';
 import type { Backup, Catalog, Trust } from './types.ts';
+import { requireSignedMarks } from './unsigned-marks.ts';
 
 const { signal } = new AbortController();
 const random = seededBytes(5);

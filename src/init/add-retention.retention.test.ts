@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { RECOMMENDED } from '../retention/recommended.ts';
-import { retentionFor } from './add-retention.ts';
+import { retentionFor } from './retention-choices.ts';
 
 const GIB = 2 ** 30;
 

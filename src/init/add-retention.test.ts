@@ -7,7 +7,8 @@ import { readCatalog } from '../catalog/load.ts';
 import { NO_RULES, RECOMMENDED } from '../retention/recommended.ts';
 import type { ClusterPolicy, KeepRules } from '../retention/types.ts';
 import { DAY_MS } from '../util/units.ts';
-import { CHOICES, rulesThatKeepHistory } from './add-retention.ts';
+import { rulesThatKeepHistory } from './kept-history.ts';
+import { CHOICES } from './retention-choices.ts';
 
 const NOW_MS = Date.parse('2027-01-20T12:00:00Z');
 const SMALL = CHOICES[3]!;

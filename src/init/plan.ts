@@ -23,7 +23,7 @@ import { probeIsExposedBeforeUse, readableShareError } from '../store/local/netw
 import { maximum, orUndefined, pushAll } from '../util/values.ts';
 import { borrowNetworkVariables } from '../util/net/proxy.ts';
 import { formatHistory } from '../util/units.ts';
-import { addRetention, earlierChoicesOf, type EarlierChoices } from './add-retention.ts';
+import { addRetention } from './add-retention.ts';
 import { agreeOnCluster, clusterNamesIn, optionsIn, recordOf } from './config-text.ts';
 import { requireResponsiveDisk, resolveLinks } from './directories.ts';
 import { addStoreAccess, readDraft, type Draft, type ExistingFile } from './draft.ts';
@@ -34,6 +34,7 @@ import { chooseEndpoints, chooseEtcd, type ChosenEtcd, type InitRequest } from '
 import { addNetworkAccess, readSavedEnvironment, type ServiceAccess } from './network.ts';
 import { clusterFlagsOf, readExistingFile, refuseSecondName, shareKeys, shareStores } from './other-clusters.ts';
 import { isExample } from './packaged-files.ts';
+import { earlierChoicesOf, type EarlierChoices } from './retention-choices.ts';
 import { planService, type ServicePlan } from './service.ts';
 import { findUnnamedBackups } from './stores.ts';
 

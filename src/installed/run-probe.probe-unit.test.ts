@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { serviceDirectives } from '../platform/instances/unit-files.ts';
-import { probeArgvOf, probeUnitOf } from './run-probe.ts';
+import { probeArgvOf, probeUnitOf } from './probe-unit.ts';
 
 const NAME = 'etcd-warden.service';
 const PACKAGED = readFileSync(new URL(`../../systemd/${NAME}`, import.meta.url), 'utf8');

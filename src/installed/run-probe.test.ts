@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { startFailureOf } from './run-probe.ts';
+import { startFailureOf } from './start-failure.ts';
 
 const UNIT = 'probe.service';
 const DROP_IN = '/run/systemd/system/probe.service.d/zzzz.conf';

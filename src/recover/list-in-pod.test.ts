@@ -4,7 +4,7 @@ import type { Pod } from '../kubernetes/objects.ts';
 import { readManifests } from '../kubernetes/read-yaml.ts';
 import type { WardenContainer } from '../restore/plan/statefulset/types.ts';
 import { findWardenContainer } from '../restore/plan/statefulset/jobs.ts';
-import { listingPodOf, storeFlagsOf } from './list-in-pod.ts';
+import { listingPodOf, storeFlagsOf } from './listing-pod.ts';
 
 function readWarden(...files: readonly string[]): WardenContainer {
   const objects = files.flatMap((file) =>

@@ -1,8 +1,8 @@
 /** Chooses the data of a recovery and the revision at which it starts, and reads all of that data once. Changes nothing. */
 import { join, resolve } from 'node:path';
 import { newestAcceptedBackup, acceptedBackups } from '../catalog/choice.ts';
-import { requireSignedMarks } from '../catalog/latest-checks.ts';
 import type { Catalog } from '../catalog/types.ts';
+import { requireSignedMarks } from '../catalog/unsigned-marks.ts';
 import { allRejectedText } from '../catalog/unsigned.ts';
 import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';

@@ -18,7 +18,7 @@ import { howToRecover } from '../catalog/generations/mismatch.ts';
 import { generationFor } from '../catalog/generations/owner.ts';
 import { isAccepted, isClone } from '../catalog/generations/states.ts';
 import type { Generation } from '../catalog/generations/types.ts';
-import { highestBackupId, unseenBackupsOf } from '../catalog/generations/before-first-backup.ts';
+import { highestBackupId, unseenBackupsOf } from '../catalog/generations/unseen-backups.ts';
 import { fingerprintOf, saltOf } from '../catalog/history/fingerprints.ts';
 import { readTrustedCatalog } from '../catalog/load.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';

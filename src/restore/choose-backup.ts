@@ -1,8 +1,9 @@
 /** Chooses the backup that a restore starts from, and explains the choice. Pure. */
 import { backupsFor, countsFor, defectOf, isEligible, newestFor } from '../catalog/choice.ts';
-import { acceptedAlternativeTo, requireSignedMarks } from '../catalog/latest-checks.ts';
+import { acceptedAlternativeTo } from '../catalog/latest-checks.ts';
 import { isComplete } from '../catalog/copies.ts';
 import { findBackup, latestMs, nothingFound, type Period, periodOf } from '../catalog/find.ts';
+import { requireSignedMarks } from '../catalog/unsigned-marks.ts';
 import { unsignedBackups } from '../catalog/unsigned.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { firstRevision } from '../changes/recovery-window.ts';

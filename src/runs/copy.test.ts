@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { copyRecord } from './copy.ts';
 import { batchKey, bundleKey, encodeBatch, encodeBundle } from './format.ts';
-import { readRecord } from './history.ts';
+import { readRecord } from './read-record.ts';
 
 const { signal } = new AbortController();
 const nameAt = (hour: number, suffix: string): string => `20261122T${hour}0000000Z-${suffix}`;

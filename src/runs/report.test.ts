@@ -9,7 +9,7 @@ import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { bundleKey } from './format.ts';
-import type { RunRecord } from './history.ts';
+import type { RunRecord } from './read-record.ts';
 import { reportOf, type ReportRules, type RunReport } from './report.ts';
 import type { BackupRun, CopyRun, Recorded } from './types.ts';
 

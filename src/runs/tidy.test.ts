@@ -14,7 +14,7 @@ import { silentLogger } from '../telemetry/logger.ts';
 import { DAY_MS } from '../util/units.ts';
 import { bundleKey, encodeBundle } from './format.ts';
 import { readRunDays } from './read-days.ts';
-import { readRecord } from './history.ts';
+import { readRecord } from './read-record.ts';
 import { tidyRecord } from './tidy.ts';
 import type { Run } from './types.ts';
 

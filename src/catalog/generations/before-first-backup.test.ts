@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Backup } from '../types.ts';
 import type { GenerationFact } from './facts.ts';
 import type { Generation } from './types.ts';
-import { unseenBackupsOf } from './before-first-backup.ts';
+import { unseenBackupsOf } from './unseen-backups.ts';
 
 const HOUR_MS = 3_600_000;
 const at = (hour: number): string => new Date(hour * HOUR_MS).toISOString();

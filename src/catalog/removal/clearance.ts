@@ -3,7 +3,7 @@
  * host files, its leftovers or its change log takes a {@link Clearance}, which only this file can create.
  */
 import { timeOfId } from '../../format/ids.ts';
-import { lastingDrillKeysOf } from '../checks.ts';
+import { lastingDrillKeysOf } from '../drill-records.ts';
 import { type Evidence, ownerByEvidence } from '../generations/evidence.ts';
 import { foreignBackups } from '../generations/foreign.ts';
 import { isGuest } from '../generations/owner.ts';

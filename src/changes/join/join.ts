@@ -21,7 +21,6 @@ import type { Store, StoreNote } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { pushAll } from '../../util/values.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
-import { HOUR_MS } from '../../util/units.ts';
 import { toolName } from '../../version.ts';
 import { changesDirectory, listOtherDirectories } from '../recorder-state.ts';
 import { readEntries, type SegmentEntry } from '../segments/frames.ts';
@@ -30,8 +29,36 @@ import { readSignedDigest, verifyUnchanged } from '../segments/signature.ts';
 import { writeEntries } from '../segments/write-entries.ts';
 import { findFirstDifference } from './compare.ts';
 import { hasPlainCopy, JOINING_DIRECTORY, readPlainCopy, trimPlainCopies } from './plaintext-copies.ts';
+import { type JoinPlan, planJoins } from './plan.ts';
 
-// The job that joins the change log segments of a cluster in each of its stores.
+interface JoinOptions {
+  /** The recorder's directory, which holds temporary files and the plaintext copies of encrypted segments. */
+  readonly directory: string;
+  /** The same recipients as for new segments. */
+  readonly recipients: readonly string[];
+  /** Without identities, encrypted segments are joined only if the directory has their plaintext copies. */
+  readonly identities?: readonly string[] | undefined;
+  /** Signs a joined segment if all its parts are signed. */
+  readonly signer?: Signer | undefined;
+  /** Keys whose signatures are trusted. Default: only the key of `signer`. */
+  readonly trust?: Trust | undefined;
+  /** A joined segment has the recipients and the signature of this process, which another cluster may not accept. */
+  readonly askOwner: () => Promise<Pick<Clearance, 'coversChangeLog'>>;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+  readonly now: Date;
+}
+
+type SignedParts = ReadonlyMap<string, string | undefined> | undefined;
+
+interface JoinResult {
+  readonly store: string;
+  /** Number of objects written, and of small objects that they replaced. */
+  readonly written: number;
+  readonly removed: number;
+  /** Number of encrypted segments that were skipped because no private key is configured. */
+  readonly unreadable: number;
+}
 
 export interface JoinedStore extends JoinResult {
   readonly remark?: StoreNote;
@@ -75,102 +102,6 @@ export async function joinChanges(
   // The plaintext of an earlier configuration must expire too.
   for (const each of [directory, ...(await listOtherDirectories(config, cluster))]) await trimPlainCopies(each, now().getTime());
   return results;
-}
-
-// Decides which segments to join, so that a day of changes takes only tens of objects. Pure.
-
-interface JoinPlan<S> {
-  /** Each group is a contiguous range of revisions, in order. */
-  readonly groups: readonly (readonly S[])[];
-  /** Segments that another segment fully covers, because a join was interrupted or two daemons were recording. */
-  readonly covered: readonly { readonly segment: S; readonly by: S }[];
-}
-
-type Joinable = Pick<Segment, 'key' | 'generationId' | 'first' | 'last' | 'bytes' | 'storedMs' | 'encrypted'>;
-
-/** Segments that were stored in the same period are joined. */
-const PERIOD_MS = 4 * HOUR_MS;
-/** Wait this long after a period, because slow stores may still receive its segments under their old names. */
-const SETTLE_MS = 2 * HOUR_MS;
-const MAX_GROUP_BYTES = 256 * 2 ** 20;
-/** Joining fewer segments saves too little. */
-const MIN_GROUP_SEGMENTS = 10;
-/** Keeps each run short. */
-const MAX_GROUPS_PER_RUN = 12;
-
-/** @param encrypted whether to join only encrypted segments or only unencrypted ones */
-function planJoins<S extends Joinable>(segments: readonly S[], encrypted: boolean, nowMs: number): JoinPlan<S> {
-  const isSettled = ({ storedMs }: S): boolean => periodOf(storedMs) + PERIOD_MS + SETTLE_MS <= nowMs;
-  const covered: { segment: S; by: S }[] = [];
-  const groups: S[][] = [];
-  for (const own of Map.groupBy(segments, ({ generationId }) => generationId).values()) {
-    let widest: S | undefined;
-    let group: S[] = [];
-    let bytes = 0;
-    for (const segment of own.toSorted(byRange)) {
-      if (widest !== undefined && segment.last <= widest.last) {
-        if (isSettled(segment)) covered.push({ segment, by: widest });
-        continue;
-      }
-      const fits =
-        widest !== undefined &&
-        group.at(-1) === widest &&
-        segment.first <= widest.last + 1n &&
-        periodOf(segment.storedMs) === periodOf(widest.storedMs) &&
-        bytes + segment.bytes <= MAX_GROUP_BYTES;
-      widest = segment;
-      if (!fits) {
-        groups.push(group);
-        group = [];
-        bytes = 0;
-      }
-      if (!isSettled(segment) || segment.encrypted !== encrypted) continue;
-      group.push(segment);
-      bytes += segment.bytes;
-    }
-    groups.push(group);
-  }
-  return { groups: groups.filter(({ length }) => length >= MIN_GROUP_SEGMENTS).slice(0, MAX_GROUPS_PER_RUN), covered };
-}
-
-function periodOf(ms: number): number {
-  return Math.floor(ms / PERIOD_MS) * PERIOD_MS;
-}
-
-/** Among segments that start at the same revision, the widest comes first. All hosts agree on the order. */
-function byRange(a: Joinable, b: Joinable): number {
-  if (a.first !== b.first) return a.first < b.first ? -1 : 1;
-  if (a.last !== b.last) return a.last > b.last ? -1 : 1;
-  return a.key < b.key ? -1 : 1;
-}
-
-interface JoinOptions {
-  /** The recorder's directory, which holds temporary files and the plaintext copies of encrypted segments. */
-  readonly directory: string;
-  /** The same recipients as for new segments. */
-  readonly recipients: readonly string[];
-  /** Without identities, encrypted segments are joined only if the directory has their plaintext copies. */
-  readonly identities?: readonly string[] | undefined;
-  /** Signs a joined segment if all its parts are signed. */
-  readonly signer?: Signer | undefined;
-  /** Keys whose signatures are trusted. Default: only the key of `signer`. */
-  readonly trust?: Trust | undefined;
-  /** A joined segment has the recipients and the signature of this process, which another cluster may not accept. */
-  readonly askOwner: () => Promise<Pick<Clearance, 'coversChangeLog'>>;
-  readonly logger: Logger;
-  readonly signal: AbortSignal;
-  readonly now: Date;
-}
-
-type SignedParts = ReadonlyMap<string, string | undefined> | undefined;
-
-interface JoinResult {
-  readonly store: string;
-  /** Number of objects written, and of small objects that they replaced. */
-  readonly written: number;
-  readonly removed: number;
-  /** Number of encrypted segments that were skipped because no private key is configured. */
-  readonly unreadable: number;
 }
 
 /**

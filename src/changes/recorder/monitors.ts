@@ -13,7 +13,8 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { BackupNeed } from '../recorder-state.ts';
 import { encodeHash } from '../segments/frames.ts';
-import { connectToCluster, type NewestBackup } from './start-position.ts';
+import { connectToCluster } from './start-inputs.ts';
+import type { NewestBackup } from './start-position.ts';
 
 // Periodically requests the hash of a member's data (HashKV) and records the response. A point-in-time restore can then
 // prove that it built the same data. HashKV blocks writes on the member, so the `proof` limits apply, and the cluster

@@ -31,9 +31,10 @@ import {
 } from '../recorder-state.ts';
 import { readTail } from '../last-recorded.ts';
 import { Recorder } from './recorder.ts';
+import { connectToCluster, readBackups } from './start-inputs.ts';
 import { RecorderGate, type Uploads } from './uploads.ts';
 import type { RecordingReport } from './recording-report.ts';
-import { chooseStart, connectToCluster, meetsNeed, type NewestBackup, readBackups, type Start } from './start-position.ts';
+import { chooseStart, meetsNeed, type NewestBackup, type Start } from './start-position.ts';
 import { coverage, readStoredChanges } from '../segments/segments.ts';
 import { PENDING } from './segment-spool.ts';
 

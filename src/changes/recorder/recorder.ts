@@ -16,9 +16,9 @@ import type { Store } from '../../store/types.ts';
 import { Backlog, PROGRESS_INTERVAL_MS } from './backlog.ts';
 import { type Break, RevisionChain } from './revision-chain.ts';
 import { Leases } from './leases.ts';
-import { connectToCluster } from './start-position.ts';
 import { SegmentSpool, type SegmentSpoolOptions } from './segment-spool.ts';
 import { encodeAbsence, Tail } from '../segments/frames.ts';
+import { connectToCluster } from './start-inputs.ts';
 import { type UploadOptions, Uploads } from './uploads.ts';
 
 export interface RecordRequest extends Omit<SegmentSpoolOptions, 'cluster' | 'uploads' | 'leases' | 'syncedMs' | 'earlier'> {

@@ -1,6 +1,6 @@
 /** Implements `list --statefulset` and `list --cronjob`: prints what `list` prints in a pod. */
 import { usageError } from '../../errors.ts';
-import { parseReference, type WorkloadReference } from '../../platform/statefulset/kubectl.ts';
+import { parseReference, type WorkloadReference } from '../../platform/statefulset/workload.ts';
 import { listInPod } from '../../recover/list-in-pod.ts';
 import { flagOf, type CommandResult, type Invocation } from '../command.ts';
 import { printNote } from '../output/terminal.ts';

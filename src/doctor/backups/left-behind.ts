@@ -4,7 +4,7 @@ import { isAnnounced } from '../../catalog/generations/announcements.ts';
 import { emptiedClusterOf, isEmptyAfterData, newestDataLossOf, restoredPointOf } from '../../catalog/generations/emptied.ts';
 import { describeHosts, emptiedMismatchOf } from '../../catalog/generations/mismatch.ts';
 import { generationFor, isIdentifiedAs } from '../../catalog/generations/owner.ts';
-import { unseenBackupsOf } from '../../catalog/generations/before-first-backup.ts';
+import { unseenBackupsOf } from '../../catalog/generations/unseen-backups.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { newestPointAfter } from '../../changes/newest-point.ts';
 import type { StoredChanges } from '../../changes/segments/segments.ts';

@@ -2,7 +2,7 @@ import type { LifecycleRule } from '@aws-sdk/client-s3';
 import { describe, expect, test } from 'vitest';
 import { lineOf } from '../../step.ts';
 import { storeConfig } from '../../../test/support/stores/s3-gateway.ts';
-import { removesOldVersions, type Rule } from '../../store/s3/lifecycle.ts';
+import { removesOldVersions, type Rule } from '../../store/s3/lifecycle-rules.ts';
 import { evaluateVersioning } from './old-versions.ts';
 
 const RULE: LifecycleRule = { ID: 'old', Status: 'Enabled', Filter: { Prefix: '' }, NoncurrentVersionExpiration: { NoncurrentDays: 7 } };

@@ -2,7 +2,7 @@
 import type { LifecycleRule } from '@aws-sdk/client-s3';
 import type { BucketConfig, S3StoreConfig } from '../../config/types.ts';
 import { oldVersionsRule as googleRule } from '../../store/s3/google/settings.ts';
-import { oldVersionsRule, type Rule } from '../../store/s3/lifecycle.ts';
+import { oldVersionsRule, type Rule } from '../../store/s3/lifecycle-rules.ts';
 import { optionalFlag, quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import type { Finding } from '../types.ts';

@@ -14,6 +14,19 @@ export const MAX_LAG = 1_000n;
 /** etcd's default election timeout. A voter that responds more slowly would be a poor leader. */
 export const SLOW_READ_MS = 1_000;
 
+/** Maintenance probes with shorter timeouts, and must see a member that a defragmentation blocks as unresponsive. */
+const MIN_HANG_MS = 5_000;
+
+/** With these errors, the member responded but rejected etcd-warden. The certificates check reports the details. */
+const REJECTION_CODES = new Set(['tls-failed', 'login-failed', 'permission-denied']);
+
+export const REACH_HINT =
+  'list an address of every member that is reachable from this host in --endpoints, or run etcd-warden on a host that reaches all members';
+
+/** A member serves no request during a defragmentation, which continues after its client has gone. */
+export const BLOCKED_HINT =
+  'a defragmentation blocks a member until it ends: if the etcd log shows one, wait, and do not restart the member';
+
 export function majority(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
@@ -76,8 +89,6 @@ export function successorIn(view: Pick<ClusterView, 'members'>, leader: Pick<Mem
   return successorAmong(others, ({ readMs, lag = 0n }) => ({ readMs, lag }));
 }
 
-// Decides whether a member that does not respond is down, or only unreachable from this host. Pure.
-
 export interface PeerLinks {
   readonly id: bigint;
   readonly hasLeader: boolean;
@@ -90,20 +101,10 @@ export interface PresenceFacts extends Pick<ClusterView, 'members' | 'quorum'> {
   readonly waitedMs: number;
 }
 
-/** Maintenance probes with shorter timeouts, and must see a member that a defragmentation blocks as unresponsive. */
-const MIN_HANG_MS = 5_000;
-
-/** With these errors, the member responded but rejected etcd-warden. The certificates check reports the details. */
-const REJECTION_CODES = new Set(['tls-failed', 'login-failed', 'permission-denied']);
-
-export const REACH_HINT =
-  'list an address of every member that is reachable from this host in --endpoints, or run etcd-warden on a host that reaches all members';
-
-/** A member serves no request during a defragmentation, which continues after its client has gone. */
-export const BLOCKED_HINT =
-  'a defragmentation blocks a member until it ends: if the etcd log shows one, wait, and do not restart the member';
-
-/** @param member a member that was started and does not respond */
+/**
+ * Decides whether a member is down, or only unreachable from this host.
+ * @param member a member that was started and does not respond
+ */
 export function presenceOf({ id, error }: Member, { members, quorum, links, waitedMs }: PresenceFacts): Member['presence'] {
   const hangs = isHang(error);
   const peers = links.filter((one) => members.some((member) => member.id === one.id));

@@ -1,7 +1,5 @@
 /** Implements `member replace`. */
 import { refuseBesideSuccessor } from '../../backup/succession/guard.ts';
-import { actsOnFlag } from '../../config/options/flags.ts';
-import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { type DataPaths, inspectDataDir } from '../../data-dir/data-dir.ts';
 import { asError, refused, WardenError } from '../../errors.ts';
@@ -22,19 +20,18 @@ import { unitService } from '../../platform/service/systemd.ts';
 import { type SidecarPod, sidecarPodOf } from '../../platform/sidecar.ts';
 import { readOwnNamespace } from '../../platform/statefulset/hosts.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
-import { Block, type Step } from '../../step.ts';
+import type { Step } from '../../step.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { connectionFlags } from '../../suggest/config-flags.ts';
-import { completeText, missingFlagsFrom } from '../../suggest/suggestion.ts';
 import { command } from '../../util/quote.ts';
 import type { StepDone } from '../procedure.ts';
 import { lastingAccessOf, needsLogin, reachesOtherVoter } from '../requests.ts';
-import { gate, type MemberGate } from '../rules.ts';
+import type { MemberGate } from '../rules.ts';
 import { type ReplaceOutcome, runReplace } from './actions.ts';
 import { missingDataText, symptomsOf } from './diagnose.ts';
 import { openShiftGates, replaceGates } from './gates.ts';
 import { readReplaceLoss } from './loss.ts';
 import { nameOf, subjectOf, validRecord } from './next-step.ts';
+import { type OtherEndpoints, loginGate, withOtherEndpoints, flagsText } from './other-endpoints.ts';
 import { rancherReplacement, statefulSetGates } from './platforms.ts';
 import { gatherEvidence, podManager, probeReplaceState } from './probe.ts';
 import { openRecordStore, readLocalRecord } from './record.ts';
@@ -310,36 +307,4 @@ function alarmWarnings(state: ReplaceState, oldId: bigint | undefined, access: C
       ? ['warning: the NOSPACE alarm of the removed member is still active: run `etcd-warden disarm`']
       : []),
   ];
-}
-
-// What the operator is told if the given endpoints lead only to the member that is replaced. Pure.
-
-interface OtherEndpoints {
-  /** The cluster, with the addresses of its healthy members as `endpoints`. */
-  readonly cluster: ClusterConfig;
-  /** The configuration file, which `--endpoints` excludes. */
-  readonly file: string | undefined;
-}
-
-/** A token can expire at any step, and the password is sent only to the given endpoints. */
-function loginGate(name: string, others: OtherEndpoints): MemberGate {
-  const message = `the given endpoints lead only to ${name}, so no login is possible after its removal: the password is not sent to discovered addresses`;
-  return gate('last-endpoint', 'refused', message, { hint: `use a healthy member: ${flagsText(others)}` });
-}
-
-/** Points the hint of an error, and the commands in it, at the healthy members. */
-function withOtherEndpoints(error: WardenError, name: string, others: OtherEndpoints): WardenError {
-  const flagsFor = missingFlagsFrom((suggestion) => (actsOnFlag(suggestion.name, 'endpoints') ? connectionFlags(others.cluster) : []));
-  const complete = (text: string): string => completeText(text, flagsFor, others.cluster);
-  const advice = `until ${name} is back, run \`member replace\` through a healthy member: ${flagsText(others)}`;
-  const line = error.hint === undefined ? advice : `${complete(error.hint)}; ${advice}`;
-  const hint = error.hintLines === undefined ? line : new Block(line, [...error.hintLines, advice]);
-  return new WardenError(error.code, error.message, { hint, cause: error.cause });
-}
-
-/** Includes the TLS files, because `--endpoints` also turns off the detection of the local etcd. */
-function flagsText({ cluster, file }: OtherEndpoints): string {
-  const flags = connectionFlags(cluster);
-  if (file === undefined) return `\`${command(...flags)}\``;
-  return `add its address to \`endpoints\` in ${file}, or use these flags instead of the file: \`${command(...flags, '--cluster', cluster.name)}\``;
 }

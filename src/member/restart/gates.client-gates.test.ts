@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { unknownLaunch } from '../../platform/instances/launch.ts';
 import { withChange } from '../../platform/service/edits.ts';
 import { unknown } from '../../platform/statefulset/unknown-values.ts';
-import { clientGates } from './gates.ts';
+import { clientGates } from './client-gates.ts';
 
 const PLAIN = { ...unknownLaunch('no directories'), complete: true };
 const NEW_PORT = { flag: 'listen-client-urls', value: 'http://127.0.0.1:2479' };

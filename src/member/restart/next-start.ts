@@ -3,7 +3,6 @@ import type { JobContext } from '../../context.ts';
 import { readDatabaseFacts } from '../../data-dir/database-facts.ts';
 import { WardenError } from '../../errors.ts';
 import type { ClusterAccess, Member } from '../../etcd/types.ts';
-import { certificatesIn, isIssuedBy } from '../../platform/instances/connection.ts';
 import { readText } from '../../platform/instances/files.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import { configuredQuotaOf, knownQuotaOf } from '../../platform/quota-setting.ts';
@@ -14,6 +13,7 @@ import { ensureImages } from '../../platform/start/images.ts';
 import { readKubeletFacts, readKubeletSockets } from '../../platform/start/kubelet.ts';
 import { findStartObstacles } from '../../platform/start/obstacles.ts';
 import { versionOfImage } from '../../platform/start/version.ts';
+import { certificatesIn, isIssuedBy } from '../../platform/certificates.ts';
 import { gate, type MemberGate } from '../rules.ts';
 import type { NextStart } from './gates.ts';
 

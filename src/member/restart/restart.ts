@@ -24,8 +24,9 @@ import { clusterOf } from '../../store/stores.ts';
 import { lastingAccessOf, otherEndpointsOf } from '../requests.ts';
 import { gate, type MemberGate, refusedBy, stopIfRefused } from '../rules.ts';
 import { findRequiredAddresses, hasQuorumWith, memberIn, probeOrError, waitForAddresses, waitForCatchUp } from './catch-up.ts';
+import { changedClientFlags, clientGates } from './client-gates.ts';
 import { checkDirectly, findDirectAccesses, peersHaveQuorum } from './direct-check.ts';
-import { changedClientFlags, clientGates, type RestartFacts, restartGates, startGates } from './gates.ts';
+import { type RestartFacts, restartGates, startGates } from './gates.ts';
 import { checkHandshake, checkImages, checkNewCertificate, readNextStart } from './next-start.ts';
 
 export interface RestartRequest extends LocalChoice {

@@ -1,13 +1,12 @@
 /** Finds how a client on this host connects to an instance. */
 import { X509Certificate } from 'node:crypto';
 import { access, constants } from 'node:fs/promises';
-import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { orUndefined } from '../../util/values.ts';
 import { isForClients } from '../../util/net/certificates.ts';
 import { canonicalHostOf } from '../../util/net/host.ts';
 import { command } from '../../util/quote.ts';
 import { succeeds } from '../../util/waiting.ts';
+import { certificatesIn, isNamed, isIssuedBy } from '../certificates.ts';
 import { usesAutoTls } from '../settings.ts';
 import { isInOtherNetwork } from './endpoints.ts';
 import { isMissing, readText } from './files.ts';
@@ -119,20 +118,4 @@ export function tlsFlagsOf({ caFile, certFile, keyFile }: LocalConnection): stri
   return Object.entries({ cacert: caFile, cert: certFile, key: keyFile }).flatMap(([flag, path]) =>
     path === undefined ? [] : [`--${flag}`, path],
   );
-}
-
-// Checks certificates as etcd and its clients do. Pure.
-
-export function certificatesIn(pem: string): X509Certificate[] {
-  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
-  return blocks.flatMap((block) => orUndefined(() => new X509Certificate(block)) ?? []);
-}
-
-/** @param host an IPv6 address has no brackets */
-export function isNamed(certificate: X509Certificate, host: string): boolean {
-  return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
-}
-
-export function isIssuedBy(chain: readonly X509Certificate[], cas: readonly X509Certificate[]): boolean {
-  return cas.some((ca) => chain.some((each) => each.verify(ca.publicKey) || each.raw.equals(ca.raw)));
 }

@@ -10,7 +10,7 @@ import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { isForClients } from '../../util/net/certificates.ts';
 import { withoutBrackets } from '../../util/net/host.ts';
 import { orUndefined } from '../../util/values.ts';
-import { certificatesIn, isIssuedBy, isNamed } from '../instances/connection.ts';
+import { certificatesIn, isIssuedBy, isNamed } from '../certificates.ts';
 import { isMissing, isSameFile, listNames, readText } from '../instances/files.ts';
 import { type HostProcess, listProcesses, readEtcdProcesses } from '../instances/processes.ts';
 import type { Launch } from '../instances/types.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { cpuShareOf, temporaryResourcesOf } from './kubectl.ts';
+import { cpuShareOf, temporaryResourcesOf } from './pod-resources.ts';
 
 const quota = (hard: string, used: string) => ({ status: { hard: { 'limits.cpu': hard }, used: { 'limits.cpu': used } } });
 const resources = { requests: { cpu: '500m', memory: '256Mi' }, limits: { cpu: '1', memory: '512Mi' } };

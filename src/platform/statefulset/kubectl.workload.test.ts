@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseReference } from './kubectl.ts';
+import { parseReference } from './workload.ts';
 
 test.each([
   ['statefulset', 'etcd', undefined],

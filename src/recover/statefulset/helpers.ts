@@ -6,22 +6,15 @@ import type { JobContext } from '../../context.ts';
 import { asError, refused, WardenError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
 import { databaseOf } from '../../data-dir/paths.ts';
-import { fetchCpuShare, type Kubectl } from '../../platform/statefulset/kubectl.ts';
+import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
+import { fetchCpuShare } from '../../platform/statefulset/workload.ts';
 import { etcdAccessOf, NODE } from '../../restore/plan/statefulset/jobs.ts';
 import type { PodMember } from '../../restore/plan/statefulset/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { version } from '../../version.ts';
 import { Refusal } from '../decide/refusal.ts';
-import {
-  assumedOwnerOf,
-  HELPER_LABEL,
-  type HelperImage,
-  type HelperInput,
-  type Placement,
-  runsAsImageUser,
-  startHelperPod,
-  UnfitImage,
-} from './helper-pod.ts';
+import { assumedOwnerOf, HELPER_LABEL, type HelperImage, type HelperInput, type Placement, runsAsImageUser } from './helper-manifest.ts';
+import { startHelperPod, UnfitImage } from './helper-pod.ts';
 import { recreatePod } from './pods.ts';
 import { DEFAULT_BASE_IMAGE, NODE_ARCHITECTURE, ProgramSender, THIS_PROGRAM } from './program.ts';
 import {

@@ -2,8 +2,9 @@
 import { Damage } from '../../boltdb/errors.ts';
 import { acceptedBackups, newestFor } from '../../catalog/choice.ts';
 import { requireLatestWithData } from '../../catalog/generations/emptied.ts';
-import { acceptedAlternativeTo, requireSignedMarks } from '../../catalog/latest-checks.ts';
+import { acceptedAlternativeTo } from '../../catalog/latest-checks.ts';
 import type { Catalog } from '../../catalog/types.ts';
+import { requireSignedMarks } from '../../catalog/unsigned-marks.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/segments.ts';
 import type { JobContext } from '../../context.ts';
 import { type ErrorCode, messageWithHint, WardenError } from '../../errors.ts';

@@ -2,7 +2,7 @@
 import { backupsFor } from '../../catalog/choice.ts';
 import { isAccepted } from '../../catalog/generations/states.ts';
 import { successionsOf } from '../../catalog/generations/successions.ts';
-import { unseenBackupsOf } from '../../catalog/generations/before-first-backup.ts';
+import { unseenBackupsOf } from '../../catalog/generations/unseen-backups.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { MAX_SEGMENT_BYTES, readTail } from '../../changes/last-recorded.ts';

@@ -1,6 +1,6 @@
 import type { LifecycleRule } from '@aws-sdk/client-s3';
 import { expect, test } from 'vitest';
-import { expiryOf } from './lifecycle.ts';
+import { expiryOf } from './lifecycle-rules.ts';
 
 const DAY = 86_400_000;
 const RULE = { Status: 'Enabled', Expiration: { Days: 30 } } as const;

@@ -12,7 +12,8 @@ import {
 import type { ObjectInfo, Refusal } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { fetchFateOfOldVersions, oldVersionsRule as googleRule } from './google/settings.ts';
-import { fetchRules, oldVersionsRule, removesOldVersions } from './lifecycle.ts';
+import { oldVersionsRule, removesOldVersions } from './lifecycle-rules.ts';
+import { fetchRules } from './lifecycle.ts';
 import { ErrorPage, querySetting, querySettingOrPage } from './query-setting.ts';
 import type { BackupWarning, WarningCode } from '../../format/backup-warnings.ts';
 

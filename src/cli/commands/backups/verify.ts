@@ -9,7 +9,7 @@ import { pushAll } from '../../../util/values.ts';
 import { clusterText } from '../../../util/names.ts';
 import { command } from '../../../util/quote.ts';
 import type { Store } from '../../../store/types.ts';
-import type { ChangeLogLine } from '../../../verify/verify-change-log.ts';
+import type { ChangeLogLine } from '../../../verify/change-log-result.ts';
 import type { VerifiedFile } from '../../../verify/verify-file.ts';
 import type { VerifyLine } from '../../../verify/verify.ts';
 import { hintLine, labelled, type Text } from '../../output/text.ts';

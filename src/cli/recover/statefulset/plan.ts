@@ -1,8 +1,9 @@
 /** Implements `recover --statefulset --plan`: reads the manifests through kubectl, in place of `--manifest`. */
 import { refused, usageError } from '../../../errors.ts';
 import { planCommand } from '../../../platform/statefulset/hosts.ts';
-import { Kubectl, parseReference } from '../../../platform/statefulset/kubectl.ts';
+import { Kubectl } from '../../../platform/statefulset/kubectl.ts';
 import { unitOf } from '../../../platform/statefulset/read.ts';
+import { parseReference } from '../../../platform/statefulset/workload.ts';
 import { readObjects } from '../../../recover/statefulset/session.ts';
 import { findWardenContainer } from '../../../restore/plan/statefulset/jobs.ts';
 import { command, optionalFlag } from '../../../util/quote.ts';

@@ -1,6 +1,6 @@
 /** Turns the flags of `recover --statefulset` into a request, and into the flags of its helper pods. */
 import { refused, usageError } from '../../../errors.ts';
-import { parseReference } from '../../../platform/statefulset/kubectl.ts';
+import { parseReference } from '../../../platform/statefulset/workload.ts';
 import type { ExportRequest } from '../../../recover/statefulset/export.ts';
 import type { HelperSettings } from '../../../recover/statefulset/helpers.ts';
 import type { FoundSet, SessionRequest } from '../../../recover/statefulset/session.ts';
