@@ -11,6 +11,7 @@ import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { bundleKey } from './format.ts';
 import type { RunRecord } from './read-record.ts';
 import { reportOf, type ReportRules, type RunReport } from './report.ts';
+import { restoresOf } from './restores.ts';
 import type { BackupRun, CopyRun, Recorded } from './types.ts';
 
 const at = (clock: string): string => new Date(clock.includes('T') ? clock : `2026-11-20T${clock}Z`).toISOString();
@@ -379,6 +380,29 @@ test('each restore and each recovery is listed once, although it has several rec
     { kind: 'recovery', time: at('10:30'), clusterId: 'c', source: 'disk', revision: '950', undone: true },
   ]);
   expect(report([run('10:00')], '10:40', { facts }).restores[1]?.undone).toBeUndefined();
+});
+
+test('each accepted generation without a record is listed once, also if it has kept the cluster ID', () => {
+  const firstOf = (generationId: string, clock: string, relation: string) => ({
+    generationId,
+    timeMs: Date.parse(at(clock)),
+    manifest: { clusterId: 'b', history: { relation } },
+  });
+  const backups = [firstOf('g1', '08:00', 'first'), firstOf('g2', '09:20', 'other'), firstOf('g3', '10:20', 'other')];
+  const accept = (generationId: string, clock: string) => ({ kind: 'acceptance', generationId, clusterId: 'b', time: at(clock) });
+  const facts = [
+    accept('g1', '08:30'),
+    { kind: 'restore-without-record', clusterId: 'b', time: at('09:10') },
+    accept('g2', '09:30'),
+    { kind: 'advance-acceptance', clusterId: 'b', time: at('10:10') },
+    accept('g3', '10:30'),
+    { kind: 'advance-acceptance', clusterId: 'c', time: at('10:40') },
+  ];
+  expect(restoresOf({ backups, facts } as unknown as Catalog, at('11:00'))).toEqual([
+    { kind: 'restore', time: at('09:10'), clusterId: 'b' },
+    { kind: 'acceptance', time: at('10:10'), clusterId: 'b' },
+    { kind: 'acceptance', time: at('10:40'), clusterId: 'c' },
+  ]);
 });
 
 describe('of random weeks', () => {

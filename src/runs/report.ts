@@ -6,7 +6,6 @@ import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { errorDetails } from '../errors.ts';
-import { isUndone, linkOf } from '../format/succession-graph.ts';
 import type { StoredCheck } from '../format/types.ts';
 import type { Store } from '../store/types.ts';
 import { minimum } from '../util/values.ts';
@@ -15,6 +14,7 @@ import { runScheduleOf } from './write.ts';
 import { type Doubt, type GapRules, type Gaps, gapsOf, type Times, timesOf } from './gaps.ts';
 import { History } from './history.ts';
 import { pendingRunsOf } from './pending.ts';
+import { type Restore, restoresOf } from './restores.ts';
 import { type Slot, SLOT_OUTCOMES, type SlotOutcome, type SlotRules, slotsOf } from './slots.ts';
 import type { CheckRun, Recorded, RunSchedule } from './types.ts';
 
@@ -42,18 +42,6 @@ export interface RunReport extends Omit<Gaps, 'isExceeded'> {
 
 /** `unsigned` counts the slots that rest on unsigned entries. */
 export type SlotCounts = Readonly<Record<'due' | SlotOutcome | 'unsigned', number>>;
-
-export interface Restore {
-  readonly kind: 'restore' | 'recovery';
-  readonly time: string;
-  /** The ID of the cluster that it has created. */
-  readonly clusterId: string;
-  /** A backup ID, or the kind of another source. Absent like `revision` if the record has no details. */
-  readonly source?: string | undefined;
-  readonly revision?: string | undefined;
-  readonly undone?: true | undefined;
-  readonly signed?: boolean | undefined;
-}
 
 export interface ReportRequest {
   readonly sinceMs: number;
@@ -178,36 +166,6 @@ function dismissedMsOf({ facts }: Stored, { attempts }: History): number {
 function countsOf(slots: readonly Slot[]): SlotCounts {
   const counts = Object.fromEntries(SLOT_OUTCOMES.map((outcome) => [outcome, slots.filter((slot) => slot.outcome === outcome).length]));
   return { due: slots.length, ...(counts as Record<SlotOutcome, number>), unsigned: slots.filter(({ isUnsigned }) => isUnsigned).length };
-}
-
-/** Each member and each store has a record, and a recovery has one for each of its states. They are merged by the new cluster. */
-function restoresOf({ facts, everyRestore }: Stored, until: string): Restore[] {
-  const trusted = new Set(facts.map(({ kind, clusterId, time }) => `${kind} ${clusterId} ${time}`));
-  const found = (everyRestore ?? facts).flatMap((fact): Restore[] => {
-    const { kind, clusterId, time } = fact;
-    const common = { time, clusterId, signed: everyRestore && trusted.has(`${kind} ${clusterId} ${time}`) };
-    if (time >= until) return [];
-    if (kind === 'restore-without-record') return [{ kind: 'restore', ...common }];
-    if (kind === 'succession-without-record') return [{ kind: 'recovery', ...common }];
-    if (kind === 'restore') {
-      const { source, raisedFrom, revision } = fact.record;
-      return [{ kind, ...common, source: source.backup ?? 'file', revision: raisedFrom ?? revision }];
-    }
-    if (kind !== 'succession') return [];
-    const { successor, source } = fact.record;
-    const undone = isUndone(linkOf(fact.record)) || undefined;
-    const details = { clusterId: successor, source: source.backup ?? source.kind, revision: source.revision, undone };
-    return [{ kind: 'recovery', ...common, time: fact.record.time, ...details }];
-  });
-  const byCluster = Map.groupBy(found, ({ clusterId }) => clusterId);
-  return [...byCluster.values()].flatMap(distinctRestoresOf).sort((a, b) => (a.time < b.time ? -1 : 1));
-}
-
-/** A restore with the same token repeats the ID of the cluster, so the source tells two apart. */
-function distinctRestoresOf(ofCluster: readonly Restore[]): Restore[] {
-  const recoveries = ofCluster.filter(({ kind }) => kind === 'recovery');
-  const bySource = Map.groupBy(recoveries.length > 0 ? recoveries : ofCluster, ({ source, revision }) => `${source} ${revision}`);
-  return Array.from(bySource.values(), (same) => ({ ...same[0]!, undone: same.find(({ undone }) => undone)?.undone }));
 }
 
 function earlierChecksOf({ backups, drills }: Pick<Catalog, 'backups' | 'drills'>, runs: readonly Recorded[]): EarlierCheck[] {
