@@ -149,7 +149,7 @@ export async function findRejoining(input: PlanInput, recovery: Recovery, signal
   const { name: own, here } = lone.restored;
   const { clientUrls, dataDir, walDir } = memberPlans(input)[0]!;
   const endpoints = [clientUrls.find((url) => !areLocal([url])) ?? clientUrls[0] ?? ''];
-  const tls = settings && (await findMemberTls(own, settings, input.configured === true, signal));
+  const tls = settings && (await findMemberTls(own, settings, input.configFile !== undefined, signal));
   const lacksCertificates = endpoints[0]!.startsWith('https:') && tls?.caFile === undefined && tls?.insecureSkipVerify !== true;
   if (!here || settings === undefined || tls === undefined || lacksCertificates)
     return lone.others.map((member) => ({ ...member, join: undefined }));

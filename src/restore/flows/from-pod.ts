@@ -55,7 +55,7 @@ export async function adaptToHosts(
       ...Object.entries(access).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, value])),
       ...(tls?.insecureSkipVerify === true ? ['--insecure-skip-tls-verify'] : []),
     ],
-    configured: false,
+    configFile: undefined,
     fromPod: {
       keys: [...keys],
       volumes: source.stores.flatMap(({ local, address }) => (local ? address : [])),

@@ -88,7 +88,7 @@ export function planInputOf(
     sourceFlags: flags.source,
     signingFlags: flags.signing,
     backupFlags: flags.backup,
-    configured: context.config.file !== undefined,
+    configFile: context.config.file,
     accessFlags: [...flags.access, ...(platform.local === undefined ? [] : flags.detectedTls)],
   };
 }

@@ -618,10 +618,13 @@ describe('stopping and starting', () => {
     expect(stepOf(plan, 'check').commands).toEqual([
       'etcd-warden restore --check --endpoints https://10.0.0.1:2379,https://10.0.0.2:2379,https://10.0.0.3:2379 --record /var/lib/etcd.restore.json --cacert /ca',
     ]);
-    const [configured] = stepOf(planOf(plannedInput({ accessFlags: ['--config', '/etc/w.yaml'] })), 'check').commands;
+    const [configured] = stepOf(
+      planOf(plannedInput({ configFile: '/etc/w.yaml', accessFlags: ['--config', '/etc/w.yaml'] })),
+      'check',
+    ).commands;
     expect(configured).toMatch(/ --check https:.* --config \/etc\/w\.yaml$/u);
     // A configuration file in the default location needs no flag, and --endpoints would cause it to be ignored.
-    const [usual] = stepOf(planOf(plannedInput({ platform: 'kubeadm', configured: true })), 'check').commands;
+    const [usual] = stepOf(planOf(plannedInput({ platform: 'kubeadm', configFile: '/etc/etcd-warden/config.yaml' })), 'check').commands;
     expect(usual).toMatch(/ --check https:\S+ --record \S+$/u);
   });
 });
@@ -752,7 +755,8 @@ describe('the warnings of a plan', () => {
 
   test('note that the NOSPACE alarm does not need to be disarmed', () => {
     const notes = (alarms: readonly string[]): readonly string[] =>
-      stepOf(planOf(plannedInput({ configured: true, source: plannedSource({ alarms }) })), 'check').notes;
+      stepOf(planOf(plannedInput({ configFile: '/etc/etcd-warden/config.yaml', units: [], source: plannedSource({ alarms }) })), 'check')
+        .notes;
     expect(notes(['NOSPACE'])).toEqual(['the restore cleared the NOSPACE alarm, so you do not need to disarm it']);
     expect(notes([])).toEqual([]);
   });
@@ -835,4 +839,10 @@ test('a plan states no IDs that depend on a file which it has yet to save, and o
   const plan = planOf(plannedInput({ givenToken: 'mine', areIdsUnknown: true, content: { ...FULL_CONTENT, bump: 'none' } }));
   expect(plan).toMatchObject({ token: 'mine', clusterId: undefined });
   for (const member of plan.members) expect(member).toMatchObject({ id: undefined, etcdutl: { possible: false } });
+});
+
+test.each([true, false])('the check of a central host says which credentials it needs, if the address is its own: %s', (here) => {
+  const input = plannedInput({ configFile: '/etc/etcd-warden/config.yaml', login: { user: 'root' } }, 'm1=https://10.0.0.1:2380');
+  const targets = input.targets.map((target) => ({ ...target, here, clientUrls: ['https://10.0.0.1:2379'] }));
+  expect(stepOf(planOf({ ...input, targets }), 'check').notes.join()).toMatch(/--cacert.*--user/);
 });

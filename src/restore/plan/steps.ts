@@ -158,11 +158,6 @@ function restoreSteps(input: PlanInput, members: readonly MemberPlan[]): PlanSte
   );
 }
 
-function configIn(flags: readonly string[]): string | undefined {
-  const at = flags.indexOf('--config');
-  return at < 0 ? undefined : flags[at + 1];
-}
-
 /** @returns the directories with a `{member}` placeholder, if one command can restore all members on this host */
 function commonDirectories(members: readonly MemberPlan[]): Pick<MemberPlan, 'dataDir' | 'walDir'> | undefined {
   const [first] = members;
@@ -225,8 +220,8 @@ export function manualStartOf(input: PlanInput): string | undefined {
     : containerStartOf(input);
 }
 
-function usesConfigFile({ configured, accessFlags }: PlanInput): boolean {
-  return configured === true || accessFlags.includes('--config');
+function usesConfigFile({ configFile }: PlanInput): boolean {
+  return configFile !== undefined;
 }
 
 /** The other access flags, such as --cluster and --user, provide no certificates. */
@@ -250,11 +245,29 @@ function usesTls(members: readonly MemberSettings[]): boolean {
   return members.some(({ clientUrls }) => includesHttps(clientUrls));
 }
 
+function loginNotes({ login }: PlanInput): string[] {
+  return login?.user === undefined ? [] : ['without a configuration file there, also add --user and --password-file'];
+}
+
+/** An address of this host does not make it the member's host: it may be a tunnel, or the plan may be kept for a new host. */
+function configFileNotes(input: PlanInput, members: readonly MemberSettings[], isElsewhere: boolean): string[] {
+  const { configFile, accessFlags, login, units } = input;
+  const isOnMemberHost = !isElsewhere && units !== undefined;
+  if (configFile === undefined || isOnMemberHost) return [];
+  if (accessFlags.includes('--config')) return [`that host also needs ${configFile}`];
+  const flags = [
+    ...(usesTls(members) ? ['--cacert, --cert and --key'] : []),
+    ...(login?.user === undefined ? [] : ['--user and --password-file']),
+  ];
+  return flags.length === 0
+    ? []
+    : [`it takes its credentials from ${configFile}. On a host without that file, add ${flags.join(', and ')}`];
+}
+
 export function check(input: PlanInput, members: readonly MemberSettings[]): PlanStep {
   const first = members.find(({ here }) => here === true) ?? members[0];
   const record = ['--record', `${first?.dataDir ?? ''}.restore.json`];
   const access = accessFlagsOf(input);
-  const config = configIn(access);
   const isElsewhere = first?.here !== true;
   // Another host lacks the certificates of this one. Without any connection flag, the check finds those of its own etcd.
   const findsConnection = isElsewhere && input.fromPod === undefined && usesTls(members) && !access.includes('--user');
@@ -263,8 +276,8 @@ export function check(input: PlanInput, members: readonly MemberSettings[]): Pla
   const endpoints = [...(usesConfigFile(input) ? [] : ['--endpoints']), shellEndpointsOf(input, members)];
   const flags = findsConnection ? [command(...record)] : [...endpoints, command(...record, ...access)];
   const connectionNotes = findsConnection
-    ? [`if the check does not find the etcd of that host, add --endpoints; ${ADD_CERTIFICATES_NOTE}`]
-    : [...certificateNotes(input, members), ...(config !== undefined && isElsewhere ? [`that host also needs ${config}`] : [])];
+    ? [`if the check does not find the etcd of that host, add --endpoints; ${ADD_CERTIFICATES_NOTE}`, ...loginNotes(input)]
+    : [...certificateNotes(input, members), ...configFileNotes(input, members, isElsewhere)];
   return step({
     name: 'check',
     title: 'check the restored cluster',

@@ -175,8 +175,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly backupFlags?: readonly string[];
   /** The user's flags for access to etcd, such as `--cacert`. */
   readonly accessFlags: readonly string[];
-  /** Whether a configuration file defines how to reach etcd. A file in the default location needs no flag. */
-  readonly configured?: boolean;
+  /** The configuration file that defines how to reach etcd. In the default location, it needs no flag. */
+  readonly configFile?: string | undefined;
   /** Set if the plan is printed in a pod, whose configuration and files the hosts do not have. */
   readonly fromPod?: HostNeeds | undefined;
   /** Set for the `statefulset` platform. The planner is passed in because it needs the YAML package, which is slow to load. */
