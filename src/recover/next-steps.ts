@@ -168,6 +168,16 @@ function endpointSteps(
     : [{ title: actions.join(', and '), why: found, where: 'the load balancer or DNS', commands: [], decision: true }];
 }
 
+/** The command names the cluster, because the last run on another host may be an earlier recovery. */
+export function stepsAfterUndoneRebuild(journal: RebuildJournal, undone: string, flags: readonly string[]): Step[] {
+  const others = othersOf(journal.rebuild.clusters).map((other) => ({
+    title: 'start the other old members, with their old data if they have joined',
+    where: locationOf(other),
+    commands: [command('etcd-warden', 'recover', '--undo', undone, ...flags)],
+  }));
+  return [...others, ...restartSteps(journal, 'undone')];
+}
+
 type Restarted = Pick<RebuildJournal, 'rebuild' | 'apiServers'> & { readonly member?: LocalMember };
 
 /** @param journal undefined after the undo of a join, which does not record what the data is for */

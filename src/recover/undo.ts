@@ -18,7 +18,7 @@ import { inspectMemberData } from '../restore/from-member/inspect.ts';
 import { listRecoveries } from '../backup/succession/in-stores.ts';
 import type { RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './kubeadm/steps.ts';
-import { findSecondQuorum, type OldStart } from './decide/gates.ts';
+import { findSecondQuorum, type NeverJoined, type OldStart } from './decide/gates.ts';
 import { isNamedIn } from './decide/lost-flag.ts';
 import { majorityOf, ownClusterOf } from './decide/members.ts';
 import { takeBackOrder, undoOrder } from './decide/order.ts';
@@ -215,7 +215,15 @@ async function startOnPresentData(journal: SavedJournal, request: UndoRequest, c
   return [failure === undefined ? `started ${member.label}` : { warning: `${member.label} is down: ${failure}` }];
 }
 
-async function refuseSecondQuorum(journal: SavedJournal, request: UndoRequest, context: RecoverContext): Promise<void> {
+/** A host that never joined the undone cluster has nothing to put back. */
+export async function startWithoutUndo(run: HostWithoutRun, request: UndoRequest, context: RecoverContext): Promise<string | undefined> {
+  await refuseSecondQuorum(run, request, context);
+  return tryStart(run.member, context.signal);
+}
+
+type HostWithoutRun = NeverJoined & Pick<SavedJournal, 'member' | 'earlier'>;
+
+async function refuseSecondQuorum(journal: SavedJournal | HostWithoutRun, request: UndoRequest, context: RecoverContext): Promise<void> {
   const { member } = journal;
   const { signal } = context;
   const { lost } = request;
@@ -224,7 +232,7 @@ async function refuseSecondQuorum(journal: SavedJournal, request: UndoRequest, c
   const endpoint = journal.mode === 'join' ? journal.joining.endpoint : undefined;
   const inJournal = journal.mode === 'rebuild' ? ownClusterOf(journal.rebuild).members : [];
   const listed = disk?.summary.members.map(listedFrom) ?? inJournal.map(listedOf);
-  const left = endpoint === undefined ? [] : await readLeftMembers(journal, signal);
+  const left = journal.mode === 'join' ? await readLeftMembers(journal, signal) : [];
   const joined = endpoint === undefined ? [] : [{ peerUrls: [], clientUrls: [endpoint] }, ...left];
   const probe = new AddressProbe(member, context);
   const [cluster] = await Promise.all([probe.describe(member.identity?.clusterId, listed), probe.probeMembers(joined)]);
@@ -233,7 +241,7 @@ async function refuseSecondQuorum(journal: SavedJournal, request: UndoRequest, c
   const firstMember = await probeFirstMember(journal, left, probe, signal);
   // The stores may have missed the recovery that built the old cluster, which relates it to its rivals.
   const origins = graphOf(journal.earlier).ancestryOf(cluster.clusterId).records;
-  const successions = [...recorded.successions, ...origins, ...withdrawnOf(journal)];
+  const successions = [...recorded.successions, ...origins, ...(journal.mode === 'never-joined' ? [] : withdrawnOf(journal))];
   const observed = await probe.observe([cluster], [], { ...recorded, successions });
   const isForced = isSet(await serviceOf(member).readLaunch(signal), 'force-new-cluster');
   const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer, firstMember, isForced });
@@ -248,7 +256,7 @@ async function readStoresAgain(before: Recorded, context: RecoverContext): Promi
 
 /** A recovered cluster starts with one member, and etcd derives the cluster ID from the ID of that member. */
 async function probeFirstMember(
-  { member, successor }: SavedJournal,
+  { member, successor }: Pick<SavedJournal, 'member' | 'successor'>,
   left: readonly ListedMember[],
   probe: AddressProbe,
   signal: AbortSignal,

@@ -109,7 +109,7 @@ test('a member that is only stopped gets the advice to start it first, and is re
   await a.sh('systemctl stop etcd');
   await untilWritten(victim, b, 'meanwhile');
   expect(await recover(a, STORE)).toMatch(
-    /note: this host's data is intact.*systemctl start --no-block etcd.*replace f1 .*f1 was replaced/,
+    /note: this host's data is intact.*systemctl start --no-block etcd.*Replace f1, .*found .*lost .*steps (?!.*sh -e?c).*f1 was replaced/,
   );
 });
 

@@ -140,7 +140,8 @@ describe('going back in time on healthy hosts', () => {
     const last = await withoutFlag(a, ...from());
     expect(last.code, last.output).toBe(0);
     expect(last.output).toMatch(/clients have written 1 key and deleted 0 .* later.*restart the clients that watch or cache keys/);
-    expect(await withoutFlag(c)).toMatchObject({ code: 0 });
+    const [, undone = ''] = /recover --undo ([\da-f]+)/.exec(last.output) ?? [];
+    expect(await withoutFlag(c, undone)).toMatchObject({ code: 0 });
     for (const host of [a, b, c]) await untilSucceeds(host, 'systemctl is-active etcd');
     expect([await victim.read(c, 'key'), await victim.read(a, 'later')]).toEqual(['accident', '']);
     expect(await a.read('/etc/default/etcd')).toBe(settings);

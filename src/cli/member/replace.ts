@@ -33,17 +33,26 @@ export async function replace(invocation: MemberInvocation): Promise<CommandResu
   return confirmAndReplace(invocation, request, await openReplace(request, { ...context, config }));
 }
 
-/** Closes the task. */
-export async function confirmAndReplace(invocation: MemberInvocation, request: ReplaceRequest, task: ReplaceTask): Promise<CommandResult> {
+/**
+ * Closes the task.
+ * @param screenOf replaces the steps with their commands, unless the replacement is refused
+ */
+export async function confirmAndReplace(
+  invocation: MemberInvocation,
+  request: ReplaceRequest,
+  task: ReplaceTask,
+  screenOf = (preview: ReplacePreview): Text => planText(request, preview),
+): Promise<CommandResult> {
   const { options, output, json, prompt } = invocation;
   try {
     const { preview } = task;
     if (preview.managedBy !== undefined) return procedureCommandResult(invocation, request, preview.managedBy, preview);
     const refused = refusedBy(preview.gates).length > 0;
     const dryRun = options.dryRun === true;
-    if (dryRun) return planCommandResult(request, preview, dryRun);
-    if (refused) return await withNextSteps(planCommandResult(request, preview, dryRun), invocation);
-    if (!json) showBeforeActing(invocation, planText(request, preview), preview.loss);
+    const screen = refused ? planText(request, preview) : screenOf(preview);
+    if (dryRun) return planCommandResult(request, preview, screen, dryRun);
+    if (refused) return await withNextSteps(planCommandResult(request, preview, screen, dryRun), invocation);
+    if (!json) showBeforeActing(invocation, screen, preview.loss);
     const what = `${preview.underWay ? 'continue replacing' : 'replace'} ${nameOf(preview)}`;
     await confirm(invocation, what, preview.underWay ? `${what}?` : `${what}? The member gets a new ID. No data is deleted.`);
     const done: StepDone[] = [];
@@ -143,12 +152,12 @@ function resultJson(
   };
 }
 
-function planCommandResult(request: ReplaceRequest, preview: ReplacePreview, dryRun: boolean): CommandResult {
+function planCommandResult(request: ReplaceRequest, preview: ReplacePreview, screen: Text, dryRun: boolean): CommandResult {
   const refused = refusedBy(preview.gates).length > 0;
   return {
     exitCode: refused ? ERRORS.refused.exit : 0,
     json: resultJson(request, preview, refused ? 'refused' : 'planned', dryRun),
-    text: [planText(request, preview), refused && 'REFUSED: nothing was changed', dryRun && rulesTable(preview.gates)],
+    text: [screen, refused && 'REFUSED: nothing was changed', dryRun && rulesTable(preview.gates)],
   };
 }
 

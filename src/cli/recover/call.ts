@@ -107,7 +107,7 @@ function stepLinesOf({ action, steps }: Screen, isDryRun: boolean): string[] {
   return titles.map((title, index) => `${`${index + 1}.`.padEnd(titles.length > 9 ? 3 : 2)} ${title}`);
 }
 
-function screenText(screen: Screen, isDryRun: boolean): Text {
+export function screenText(screen: Screen, isDryRun: boolean): Text {
   const { first, headline, facts, loss, details, warnings } = screen;
   const lostAt = facts.findLastIndex(([name]) => name === 'found' || name === 'data') + 1;
   const rows = facts.toSpliced(lostAt, 0, lostRow(loss));

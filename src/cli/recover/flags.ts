@@ -12,7 +12,7 @@ export const RECOVER_FLAGS = [
   ['--join <host>', "stop this host's old member, and join the cluster that is recovered on that host"],
   [
     '--undo',
-    'take back the last recovery or join on this host; the new data is kept too. With --yes, taking back a revision bump also needs --no-bump',
+    'take back the last recovery or join on this host; the new data is kept too. With a cluster ID in place of SOURCE, only the recovery of that cluster. With --yes, taking back a revision bump also needs --no-bump',
   ],
   ['--degraded', 'repair this member although another is broken too, as long as a majority remains'],
   ['--plan', 'print the manual steps for every host instead, on any platform; change nothing'],

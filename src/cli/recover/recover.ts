@@ -5,32 +5,31 @@ import { ERRORS, refused, usageError, WardenError } from '../../errors.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { ReplaceTask } from '../../member/replace/replace.ts';
+import type { ReplacePreview, ReplaceTask } from '../../member/replace/replace.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { explainAbsentEtcd } from '../../platform/instances/distributions.ts';
 import { NeedsManualSteps } from '../../platform/manual-steps.ts';
 import { hasConfiguredStore } from '../../recover/context.ts';
 import { joinHostOf } from '../../recover/decide/join.ts';
-import { locationOf, othersOf } from '../../recover/decide/members.ts';
 import { findUndeclared } from '../../recover/decide/quorum.ts';
 import type { Command, CommandMode, JoinDecision, NothingToDo, RepairDecision, UndoDecision } from '../../recover/decide/types.ts';
-import { staleLeaderWarningsOf } from '../../recover/decide/undo.ts';
+import { CLUSTER_ID, staleLeaderWarningsOf } from '../../recover/decide/undo.ts';
 import { serviceOf } from '../../recover/host/service.ts';
 import { describeWritesLeftBehind } from '../../recover/repair.ts';
-import { cleanUpSteps, finishedNotes, finishedRebuildOf, rerunWarnings, restartSteps } from '../../recover/next-steps.ts';
+import { cleanUpSteps, finishedNotes, finishedRebuildOf, rerunWarnings } from '../../recover/next-steps.ts';
 import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
 import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
 import { type PreparedJoin, prepareJoin } from '../../recover/run/join.ts';
 import { prepareRepair } from '../../recover/run/perform.ts';
-import { checkOldLogins, prepareUndo, readBumpConsent, readWaysFurtherBack } from '../../recover/run/undo.ts';
+import { checkOldLogins, prepareStart, prepareUndo, readBumpConsent, readWaysFurtherBack, stepsAfterUndo } from '../../recover/run/undo.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
 import { lineOf } from '../../step.ts';
 import { memberText } from '../../util/names.ts';
-import { command } from '../../util/quote.ts';
 import { firstGiven, type CommandResult } from '../command.ts';
+import { gatesText } from '../member/members.ts';
 import { confirmAndReplace } from '../member/replace.ts';
 import { printNote } from '../output/terminal.ts';
-import { unwrapped } from '../output/text.ts';
+import { type Text, unwrapped } from '../output/text.ts';
 import { hasStores, settingsForFile } from '../selection.ts';
 import {
   type Backups,
@@ -45,6 +44,7 @@ import {
   remoteFlagsOf,
   resultOf,
   type Screen,
+  screenText,
   SOURCE_OPTIONS,
   stepProgressOf,
   withReachableStores,
@@ -102,9 +102,16 @@ function refuseMixedModes(invocation: RecoverInvocation): void {
   if (other !== undefined) throw usageError('specify either --join or --undo, not both');
   if (options.join?.trim() === '') throw usageError('--join needs the host on which `etcd-warden recover` runs');
   const misplaced =
-    args[0] ?? firstGiven(options, [...SOURCE_OPTIONS, 'survivor', 'salvage', ...(mode === 'join' ? (['lost'] as const) : [])]);
+    (undoneClusterOf(invocation) === undefined ? args[0] : undefined) ??
+    firstGiven(options, [...SOURCE_OPTIONS, 'survivor', 'salvage', ...(mode === 'join' ? (['lost'] as const) : [])]);
   if (mode !== undefined && misplaced !== undefined)
     throw usageError(`--${mode} does not work with ${misplaced}`, 'only the first host chooses the data');
+}
+
+/** Returns the cluster ID after `--undo`. A StatefulSet has only one journal, so it needs none. */
+function undoneClusterOf({ options, arguments: [id] }: RecoverInvocation): string | undefined {
+  const isNamed = options.undo === true && options.statefulset === undefined && id !== undefined && CLUSTER_ID.test(id);
+  return isNamed ? hex(BigInt(`0x${id}`)) : undefined;
 }
 
 async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, backups: Backups): Promise<CommandResult> {
@@ -149,7 +156,9 @@ async function planAndRun(given: Omit<Call, 'readings'>, host: Pick<PlanRequest,
   const asked = modeOf(invocation);
   const rebuildRequest = asked.mode === 'recover' ? requestOf(given, host.controlPlane !== undefined) : undefined;
   const survivors = rebuildRequest?.elsewhere.flatMap(({ memberId }) => memberId ?? []) ?? [];
-  const command: Command = { ...asked, named: namedSourceOf(invocation), lost: options.lost ?? [], survivors };
+  const undone = undoneClusterOf(invocation);
+  const named = undone === undefined ? namedSourceOf(invocation) : '';
+  const command: Command = { ...asked, named, undone, lost: options.lost ?? [], survivors };
   const request: PlanRequest = { ...host, command, member, journal, rebuild: rebuildRequest, degraded: options.degraded === true };
 
   const { plan, readings } = await planRun(request, context);
@@ -170,11 +179,28 @@ function modeOf({ options }: RecoverInvocation): CommandMode {
 async function nothingToDo(call: Call, { why }: NothingToDo, command: Command): Promise<CommandResult> {
   const { member, journal } = call;
   if (why === 'healthy') return nothingBroken(call);
+  if (why === 'never-joined') return startOnly(call, command);
   if (why === 'undone')
     return healthyResult(call, 'nothing to do: the last recovery on this host was already undone', await readWaysFurtherBack(call));
   return healthyResult(call, `nothing to do: ${memberText(member.name)} has already joined cluster ${journal?.successor}`, [
     `for a new recovery, start \`recover\` on ${joinHostOf(command)} first, then run this command again`,
   ]);
+}
+
+async function startOnly(call: Call, command: Command): Promise<CommandResult> {
+  const undone = gathered(command, 'undone');
+  const name = memberText(call.member.name);
+  const finding = `${name} has never joined cluster ${undone}`;
+  const prepared = await prepareStart(call, undone, command);
+  if (prepared === undefined) return healthyResult(call, `nothing to do: ${finding}, and its etcd is started`, []);
+  const { loss, steps } = prepared;
+  const screen: Screen = { action: 'undo', headline: `Start ${name}.`, facts: [['found', finding]], loss, warnings: [], steps, json: {} };
+  const answer = await confirmScreen(call, screen, { what: `start ${name}` });
+  if (answer.kind === 'dry-run') return answer.result;
+  const outcome = await prepared.run();
+  const isStarted = outcome.warnings.length === 0;
+  const summary = `${isStarted ? 'STARTED' : 'NOT STARTED'}: ${name} keeps its data and settings.`;
+  return resultOf(call, screen, outcome, { summary, next: [], later: [], kept: [], cleanUp: [], isPartial: !isStarted, json: {} });
 }
 
 /** Without backups, the advice to name a store would send the operator looking for an etcd that never existed. */
@@ -277,10 +303,29 @@ export async function repair(call: Call, { startMaySuffice }: RepairDecision): P
       return task.run(events);
     },
   };
-  const { json, ...result } = await confirmAndReplace({ ...invocation, context }, request, confirmed);
+  const { json, ...result } = await confirmAndReplace({ ...invocation, context }, request, confirmed, (preview) =>
+    repairText(call, preview),
+  );
   const { outcome, dryRun, cluster, loss } = json as Readonly<Record<string, unknown>>;
   const { name, platform, dataDir } = member;
   return { ...result, json: { action: 'repair', outcome, dryRun, cluster, member: { name, platform, dataDir }, loss, replacement: json } };
+}
+
+function repairText({ invocation, member }: Call, { clusterId, symptoms, gates, steps, loss, underWay }: ReplacePreview): Text {
+  const screen: Screen = {
+    action: 'repair',
+    headline: `${underWay ? 'Continue replacing' : 'Replace'} ${memberText(member.name)}, which runs as ${member.label}.`,
+    facts: [
+      ['found', [`cluster ${hex(clusterId)} has a quorum`, symptoms.map(({ message }) => message)]],
+      ['data', 'that of the other members'],
+    ],
+    details: gatesText(gates, 'overridden', 'warned'),
+    warnings: [],
+    loss,
+    steps: steps.map(({ step, by, what }) => ({ name: step, title: by === 'operator' ? `you: ${what}` : what })),
+    json: {},
+  };
+  return screenText(screen, invocation.options.dryRun === true);
 }
 
 async function nothingBroken(call: Call): Promise<CommandResult> {
@@ -329,17 +374,11 @@ export async function undo(call: Call, decision: UndoDecision, given: Command): 
   });
   if (answer.kind === 'dry-run') return answer.result;
   const outcome = await prepared.run();
-  const again = command('etcd-warden', 'recover', '--undo', ...remoteFlagsOf(invocation));
-  const others = othersOf(built?.rebuild.clusters ?? []).map((other) => ({
-    title: 'start the other old members; if `recover --join` has stopped one, this does it',
-    where: locationOf(other),
-    commands: [again],
-  }));
   const state = journal.keepsData === true ? `keeps what is in ${member.dataDir}` : 'has its old data and settings again';
   return resultOf(call, screen, outcome, {
     summary: `UNDONE: ${memberText(member.name)} ${state}.`,
     details: (await readWaysFurtherBack(call)).map(unwrapped),
-    next: [...others, ...restartSteps(built, 'undone')],
+    next: stepsAfterUndo(journal, remoteFlagsOf(invocation)),
     later: [],
     kept: [],
     cleanUp: [],

@@ -72,8 +72,14 @@ export interface OldStart {
   readonly isForced?: boolean;
 }
 
+/** Stands for the journal on a host that has no part in the recovery that is undone. */
+export interface NeverJoined {
+  readonly mode: 'never-joined';
+  readonly successor: string;
+}
+
 /** The old member must not start if the old cluster could then get a quorum beside a successor. */
-export function findSecondQuorum(observed: Observation, run: PastRun, start: OldStart): Refusal | undefined {
+export function findSecondQuorum(observed: Observation, run: PastRun | NeverJoined, start: OldStart): Refusal | undefined {
   const { lost, isForced } = start;
   if (isForced === true && ownClusterOf(observed).members.length > 1)
     return secondQuorumRefusal('remove force-new-cluster from its settings, then run the same command again');

@@ -154,6 +154,8 @@ export type CommandMode = { readonly mode: 'recover' | 'undo' } | { readonly mod
 export type Command = CommandMode & CommandOptions;
 
 interface CommandOptions {
+  /** The ID of the cluster after `--undo`. Without it, the last run on this host is meant. */
+  readonly undone?: string | undefined;
   /** The source as the operator named it, or empty. */
   readonly named: string;
   /** The values of `--lost`. */
@@ -292,7 +294,8 @@ export interface RepairDecision {
 
 export interface NothingToDo {
   readonly action: 'none';
-  readonly why: 'healthy' | 'joined' | 'undone';
+  /** `never-joined`: there is nothing to take back, but the old member may have to be started. */
+  readonly why: 'healthy' | 'joined' | 'undone' | 'never-joined';
 }
 
 // The names of the steps of a recovery. JSON and journals contain them, and a restore plan has the same name for the same step.

@@ -17,6 +17,7 @@ import type { PastRebuild, Read } from './types.ts';
 import { bumpConsentOf } from './undo.ts';
 
 const UNDO = { action: 'undo' };
+const OF_E5 = { mode: 'undo', undone: 'e5' } as const;
 const served = rebuildRun({ successor: 'b2', mayHaveServed: true, done: ['restore'] });
 const undone = rebuildRun({ state: 'undone', owesStores: true });
 const UNREAD: Read[] = [{ member: 'n1', outcome: 'unknown', reason: 'login failed' }];
@@ -30,6 +31,20 @@ function leaving(states: State[], learner = ''): Given {
 
 test.each<[string, object, Given]>([
   ['refuses without a journal', { rule: 'nothing-to-undo' }, {}],
+  [
+    'leaves the join of an earlier cluster alone',
+    { why: 'never-joined' },
+    { command: OF_E5, journal: joinRun({ successor: 'b2', state: 'finished' }) },
+  ],
+  ['only starts a host without a journal', { why: 'never-joined' }, { command: OF_E5 }],
+  ['does not start a host without data', saying('has no data'), { command: OF_E5, host: { hasData: false } }],
+  ['does not start a member of the named cluster', saying('has not added it'), { command: OF_E5, host: { clusterId: 'e5' } }],
+  ['refuses beside an unfinished run for another cluster', saying('not e5'), { command: OF_E5, journal: served }],
+  [
+    'takes back a join that still waits for the named cluster',
+    UNDO,
+    { command: OF_E5, journal: { mode: 'join', joining: joinRun().joining, state: 'running', done: [] } },
+  ],
   ['does nothing twice', { why: 'undone' }, { journal: { ...undone, owesStores: false } }],
   ['repeats a withdrawal that the stores have missed', { again: ['undo-withdraw'] }, { journal: undone }],
   ['repeats no withdrawal without stores', { why: 'undone' }, { journal: undone, host: { hasStores: false } }],

@@ -3,7 +3,7 @@ import { graphOf } from '../../format/succession-graph.ts';
 import type { History } from '../../restore/loss/account/types.ts';
 import { plural } from '../../util/words.ts';
 import { command as commandOf } from '../../util/quote.ts';
-import { ancestorsOf, isHalfway, mayBeInUse, recordedIn, resumeCommandOf } from './progress.ts';
+import { ancestorsOf, isHalfway, isUnfinished, mayBeInUse, recordedIn, resumeCommandOf } from './progress.ts';
 import { isDeclared, isNamedIn, wordsOf } from './lost-flag.ts';
 import { isRunning, isUnreachable, locationOf, majorityOf, othersOf, ownClusterOf } from './members.ts';
 import { mustBeDeclared, quorumOf } from './quorum.ts';
@@ -26,14 +26,39 @@ import { memberText } from '../../util/names.ts';
 
 const GO_BACK = 'go back with a backup instead: `etcd-warden list`';
 /** Leading zeros are not printed. */
-const CLUSTER_ID = /^[\da-f]{12,16}$/i;
+export const CLUSTER_ID = /^[\da-f]{12,16}$/i;
 const UNDO: UndoDecision = { action: 'undo', cluster: undefined, undeclared: [], endsQuorum: false, again: [] };
 
 type Outcome = Gather | Refusal | UndoDecision | NothingToDo;
 
 export function decideUndo(facts: Facts): Outcome {
+  const { undone } = facts.command;
+  if (undone !== undefined && !isRunFor(facts.journal, undone)) return decideWithoutRun(facts, undone);
   const outcome = decideTakeBack(facts);
   return outcome.action === 'undo' && facts.host.isOvertaken === true ? { ...outcome, keepsData: true, revertsBump: undefined } : outcome;
+}
+
+/** A run that has stopped its member learns the ID of the new cluster only later. */
+function isRunFor(run: PastRun | undefined, clusterId: string): boolean {
+  return run?.successor === undefined ? isUnfinished(run) : run.successor === clusterId;
+}
+
+/** The journal of an earlier recovery stays as it is: its undo would bring back data from before that recovery. */
+function decideWithoutRun({ host, journal: run }: Facts, undone: string): Refusal | NothingToDo {
+  const refuse = (message: string, hint: string): Refusal => new Refusal('nothing-to-undo', message, hint);
+  if (isUnfinished(run))
+    return refuse(
+      `the recovery on this host is unfinished, and is for cluster ${run?.successor}, not ${undone}`,
+      'to undo it, omit the ID',
+    );
+  if (host.clusterId === undone)
+    return refuse(
+      `${memberText(host.name)} belongs to cluster ${undone}, but \`recover\` has not added it`,
+      'once the old cluster has a quorum, `etcd-warden member replace` with its --endpoints adds this host to it',
+    );
+  if (!host.hasData)
+    return refuse(`${host.dataDir} has no data to start on`, 'once the old cluster has a quorum, run `etcd-warden recover`');
+  return { action: 'none', why: 'never-joined' };
 }
 
 function decideTakeBack({ command, host, journal: run, successor }: Facts): Outcome {

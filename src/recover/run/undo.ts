@@ -12,12 +12,15 @@ import { type BumpConsent, bumpConsentOf, type ConsentFlags, givenUpByUndo } fro
 import { locationOf, othersOf } from '../decide/members.ts';
 import { mayBeInUse } from '../decide/progress.ts';
 import type { Command, UndoDecision } from '../decide/types.ts';
-import { recoverFromCommandOf, waysFurtherBack } from '../next-steps.ts';
+import { recoverFromCommandOf, restartSteps, stepsAfterUndoneRebuild, waysFurtherBack } from '../next-steps.ts';
 import { checkUndoLogins } from '../logins.ts';
 import { readStoredHistories, readUnexpectedData } from '../loss.ts';
 import { locateOldData, locateUndoneData } from '../host/old-data.ts';
+import { alone, serviceOf } from '../host/service.ts';
 import type { RebuildJournal, SavedJournal } from '../journal.ts';
-import { readWritten, undoSteps, type WrittenSince } from '../undo.ts';
+import { readWritten, startWithoutUndo, undoSteps, type WrittenSince } from '../undo.ts';
+import { successorOf } from '../rebuild.ts';
+import type { Step } from '../../step.ts';
 import { writtenOmissionsOf } from '../writes.ts';
 import { pushAll } from '../../util/values.ts';
 import { type HostRun, perform, type PreparedRun, withSaveCommand } from './perform.ts';
@@ -46,6 +49,45 @@ export async function prepareUndo(host: HostRun, decision: UndoDecision, journal
       journal.owesStores = false;
       const outcome = await perform(host, journal, steps, loss);
       return withSaveCommand(outcome, loss, await locateUndoneData(journal), 'the old data');
+    },
+  };
+}
+
+/** @param flags those that a command on another host needs */
+export function stepsAfterUndo(journal: SavedJournal, flags: readonly string[]): Step[] {
+  if (journal.mode === 'join') return restartSteps(undefined, 'undone');
+  // Other hosts may have stopped before this one had built anything.
+  return stepsAfterUndoneRebuild(journal, journal.successor ?? successorOf(alone(journal.member), journal.rebuild), flags);
+}
+
+export interface PreparedStart extends PreparedRun {
+  run(): Promise<ProcedureOutcome>;
+}
+
+/** @returns undefined if etcd is started already */
+export async function prepareStart(
+  { context, member, journal, readings }: HostRun,
+  successor: string,
+  { lost }: Command,
+): Promise<PreparedStart | undefined> {
+  if (await serviceOf(member).isStarted(context.signal)) return undefined;
+  const earlier = [
+    ...(journal?.earlier ?? []),
+    ...(journal?.mode === 'rebuild' && journal.state === 'finished' ? (journal.successions ?? []) : []),
+  ];
+  const name = 'undo-start-etcd';
+  return {
+    loss: accountOf({ kind: 'disk', name: member.dataDir, revision: undefined }, []),
+    steps: [{ name, title: 'start etcd on its present data' }],
+    async run() {
+      const startedMs = performance.now();
+      const request = { lost, cluster: undefined, recorded: readings.recorded };
+      const failure = await startWithoutUndo({ mode: 'never-joined', successor, member, earlier }, request, context);
+      if (failure !== undefined) return { steps: [], warnings: [`${member.label} is down: ${failure}`] };
+      return {
+        steps: [{ step: name, message: `started ${member.label}`, tookMs: Math.round(performance.now() - startedMs) }],
+        warnings: [],
+      };
     },
   };
 }
