@@ -1,4 +1,4 @@
-import type { Proof } from './types.ts';
+import type { Manifest, Proof } from './types.ts';
 
 /**
  * Whether the members' HashKV can be compared with a hash of the snapshot file. The file must have the same revision,
@@ -14,4 +14,12 @@ export function isComparable(
   return (
     BigInt(revision) === file.revision && compacted <= file.revision && (compacted >= file.compactRevision || file.compactRevision === 0n)
   );
+}
+
+/** Whether a proof applies to the file of a manifest. A member may have compacted past its revision before it computed the hash. */
+export function provesFile(
+  proof: Proof | undefined,
+  { revision, compactRevision }: Pick<Manifest, 'revision' | 'compactRevision'>,
+): boolean {
+  return proof !== undefined && isComparable(proof, { revision: BigInt(revision), compactRevision: BigInt(compactRevision) });
 }

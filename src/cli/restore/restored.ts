@@ -2,7 +2,7 @@
 import type { TimeMark } from '../../changes/point-in-time.ts';
 import { stampText } from '../../data-dir/moved-away.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { Manifest, Proof } from '../../format/types.ts';
+import { provesFile } from '../../format/proof.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { ENDED_LEASE_TTL } from '../../mvcc/leases.ts';
 import { patroniLinesOf } from '../../restore/build/database/omitted-keys.ts';
@@ -110,14 +110,8 @@ function comparedText({ source }: BuiltDatabase, { request, chosen, survivor }: 
     return `its checksum matches, and the change log has no gap${source.provedAt === undefined ? '' : `; the hash matches at revision ${source.provedAt}`}`;
   if (!source.compared) return 'it has no checksum to compare';
   const { proof, backup } = request.source;
-  const proved = proof !== undefined && backup !== undefined && proofMatchesFile(proof, backup.manifest);
+  const proved = backup !== undefined && provesFile(proof, backup.manifest);
   return proved ? 'its checksum and hash match' : 'its checksum matches';
-}
-
-/** Checks whether the proof applies to this file. A member may have compacted past the backup revision before it computed its hash. */
-function proofMatchesFile(proof: Proof, manifest: Manifest): boolean {
-  const [revision, own, proofCompacted] = [BigInt(manifest.revision), BigInt(manifest.compactRevision), BigInt(proof.compactRevision)];
-  return proof.revision === manifest.revision && proofCompacted <= revision && (proofCompacted >= own || own === 0n);
 }
 
 function changesJson({ chosen }: PreparedRestore, { source }: BuiltDatabase): Record<string, unknown> {

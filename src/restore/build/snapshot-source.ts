@@ -9,7 +9,7 @@ import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { dataKey } from '../../format/object-keys.ts';
-import { isComparable } from '../../format/proof.ts';
+import { provesFile } from '../../format/proof.ts';
 import { storesInOrder } from '../../inspect/copies.ts';
 import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
 import { isAuthEnabled, readRootUsers, type RootUser } from '../../mvcc/auth.ts';
@@ -99,11 +99,6 @@ async function readBackup(backup: Backup, stores: readonly Store[], options: Rea
   throw new WardenError(last.code, `no copy of ${id} can be read: ${reasons}`, { hint: last.hint, cause: last });
 }
 
-function isProvable({ manifest, proof }: Backup): boolean {
-  const file = { revision: BigInt(manifest.revision), compactRevision: BigInt(manifest.compactRevision) };
-  return proof !== undefined && isComparable(proof, file);
-}
-
 /** Wraps an error from the sink, for which trying another copy would not help. */
 class SinkError extends Error {}
 
@@ -136,7 +131,8 @@ async function readCopy(backup: Backup, store: Store, { sink, identities, signal
   };
   // The members' HashKV or an earlier verification proves the content, so only the stored bytes are hashed
   // (docs/contributing/decisions/restore-and-members.md).
-  if (isProvable(backup) || hadVerifiedContent(backup)) compareDecoded(key, manifest, await hashStoredAndDecode(store, key, options));
+  if (provesFile(backup.proof, manifest) || hadVerifiedContent(backup))
+    compareDecoded(key, manifest, await hashStoredAndDecode(store, key, options));
   else comparePlain(key, manifest, await hashPlain(store, key, options));
   return { databaseBytes, databaseSha256: manifest.plain.databaseSha256, compared: true, store: store.name };
 }

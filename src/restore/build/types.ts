@@ -4,7 +4,7 @@ import type { PageSink } from '../../boltdb/write/pages.ts';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { NewMember } from '../../etcd/types.ts';
-import type { Proof, RestoreRecord } from '../../format/types.ts';
+import type { Proof, RecordedScan, RestoreRecord } from '../../format/types.ts';
 import type { NeededPath } from '../../data-dir/other-files.ts';
 import type { Owner } from '../../data-dir/files.ts';
 import type { KeySample } from './database/omitted-keys.ts';
@@ -67,6 +67,8 @@ export interface RestoreSource {
   readonly identity: string;
   readonly databaseBytes: number;
   readonly proof: Proof | undefined;
+  /** Set if the results of the backup's own scan may replace a new one. A drill never sets it. */
+  readonly recordedScan?: RecordedScan | undefined;
   /** If the backup is encrypted, scratch files must be too. */
   readonly encrypted: boolean;
   /** Whether a sample of the records contains Kubernetes keys; undefined if no sample was read. */

@@ -33,6 +33,8 @@ export async function searchLeases(
   const ownKeyTests = Object.values(context.config.clusters).map(({ keyPrefix }) => ownKeys(keyPrefix));
   const found = new FoundKeys((key) => isWanted(key, content));
   const neededSuffix = isKubernetes || isFreeOfLeases(opened) ? INITIALIZE : undefined;
+  const hasNothingToFind = neededSuffix !== undefined && opened.source.recordedScan?.mayHavePatroni === false;
+  if (hasNothingToFind) return found.advice(request);
   try {
     for await (const each of readSourceKeys(options, opened, inputs, { ...context, signal }, neededSuffix)) {
       const { key, lease } = each;

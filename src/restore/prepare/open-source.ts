@@ -11,6 +11,7 @@ import type { Store } from '../../store/types.ts';
 import { pushAll } from '../../util/values.ts';
 import { shortList } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
+import { trustedScanOf } from '../build/database/recorded.ts';
 import { openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
 import type { RestoreSource } from '../build/types.ts';
 import { factsOf } from '../candidates/collect.ts';
@@ -142,7 +143,7 @@ async function openBackup(
   const kubernetes = summary?.kubernetes;
   const source =
     recoveryPoint === undefined
-      ? sourceOfBackup(backup, early.stores, identities, context, { store, kubernetes })
+      ? { ...sourceOfBackup(backup, early.stores, identities, context, { store, kubernetes }), recordedScan: trustedScanOf(backup) }
       : sourceOfRecoveryPoint(recoveryPoint, { stores: early.stores, changeStores, identities, store }, context, kubernetes);
   const warnings = unlistedWarnings(inputs, chosen.reachedMs ?? backup.timeMs);
   async function close(): Promise<void> {

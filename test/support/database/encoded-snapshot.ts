@@ -24,6 +24,8 @@ export interface EncodedSnapshot {
 
 export interface SnapshotOptions {
   readonly seed?: number;
+  /** Replaces the history of the seed. */
+  readonly history?: ModelHistory;
   /** age recipients. */
   readonly recipients?: readonly string[];
   /** Modifies the database before its trailer is computed, like a member with a faulty disk. */
@@ -34,11 +36,11 @@ export interface SnapshotOptions {
 
 export async function encodedSnapshot({
   seed = 3,
+  history = randomHistory({ random: seeded(seed), steps: 60, compaction: 'finished' }),
   recipients = [],
   damage,
   storageVersion,
 }: SnapshotOptions = {}): Promise<EncodedSnapshot> {
-  const history = randomHistory({ random: seeded(seed), steps: 60, compaction: 'finished' });
   const database = databaseOf(history, storageVersion);
   damage?.(database);
   const plain = Buffer.concat([database, createHash('sha256').update(database).digest()]);
@@ -55,9 +57,8 @@ export function seedSnapshot(stores: readonly MemoryStore[], { stored, fields }:
 
 function databaseOf(history: ModelHistory, storageVersion: string | undefined): Buffer {
   const mark = (main: bigint): Buffer => encodeRevision({ main, sub: 0n, tombstone: false });
-  const compaction = history.compactRevision > 0n ? mark(history.compactRevision) : undefined;
-  const marks =
-    compaction === undefined ? [] : (['finishedCompactRev', 'scheduledCompactRev'] as const).map((name) => [name, compaction] as const);
+  const compactions = { finishedCompactRev: history.compactionFinished, scheduledCompactRev: history.compactRevision };
+  const marks = Object.entries(compactions).flatMap(([name, main]) => (main > 0n ? [[name, mark(main)] as const] : []));
   const meta = storageVersion === undefined ? marks : [...marks, ['storageVersion', storageVersion] as const];
   const key = history.records.map((record) => [record.key, record.value] as const);
   return boltFile({ key, meta, alarm: [] }, { fanout: 4, inlineBytes: 0 }).bytes;

@@ -35,11 +35,14 @@ export interface HistoryOptions {
   readonly keys?: number;
   /** `unfinished` is a compaction that was interrupted by a shutdown. */
   readonly compaction?: 'none' | 'finished' | 'unfinished';
+  /** Further keys, each with its only value. */
+  readonly named?: Readonly<Record<string, string>>;
 }
 
 /** Generates puts, deletes, range deletes, transactions, leases and re-created keys, optionally followed by a compaction. */
-export function randomHistory({ random, steps, keys = 6, compaction = 'none' }: HistoryOptions): ModelHistory {
+export function randomHistory({ random, steps, keys = 6, compaction = 'none', named = {} }: HistoryOptions): ModelHistory {
   const names = Array.from({ length: keys }, (_, i) => (i === 0 ? '\u0000ÿ' : `key-${'x'.repeat(i)}`));
+  names.push(...Object.keys(named));
   const live = new Map<string, KeyValue>();
   const changes: ModelChange[] = [];
   let main = 1n;
@@ -51,7 +54,7 @@ export function randomHistory({ random, steps, keys = 6, compaction = 'none' }: 
       createRevision: before?.createRevision ?? main,
       modRevision: main,
       version: (before?.version ?? 0n) + 1n,
-      value: random.fill(Buffer.alloc([0, 1, 5, 40][random.below(4)]!)),
+      value: key in named ? Buffer.from(named[key]!) : random.fill(Buffer.alloc([0, 1, 5, 40][random.below(4)]!)),
       lease: random.below(4) === 0 ? 2n ** 60n + BigInt(random.below(1000)) : 0n,
       unknown: [],
     };
@@ -74,9 +77,9 @@ export function randomHistory({ random, steps, keys = 6, compaction = 'none' }: 
       present.slice(random.below(present.length)).forEach((key, i) => remove(key, BigInt(i)));
     } else if (kind < 5) {
       const touched = names.filter(() => random.below(3) === 0);
-      if (touched.length === 0) touched.push(names[random.below(keys)]!);
+      if (touched.length === 0) touched.push(names[random.below(names.length)]!);
       touched.forEach((key, i) => (live.has(key) && random.below(3) === 0 ? remove(key, BigInt(i)) : put(key, BigInt(i))));
-    } else put(names[random.below(keys)]!, 0n);
+    } else put(names[random.below(names.length)]!, 0n);
   }
 
   const compactRevision = compaction === 'none' ? 0n : 1n + BigInt(random.below(steps + 1));

@@ -22,6 +22,7 @@ import type { BuiltDatabase, Content, DatabaseRequest, RestoreContext } from '..
 import { clusterEdits, readLogOffset, requireStartable } from './cluster.ts';
 import { createDatabaseFile, type DatabaseFile, HOST_ORDER } from './file.ts';
 import { computeStats, type DatabaseStats, scanDatabaseFile } from './measure.ts';
+import { type CopiedSource, copyWithoutScan, recordedStatsOf } from './recorded.ts';
 import { type CopiedRecords, copyRecords, excludesKeys, findOrphans, select } from './records.ts';
 import { bumpedRevision, mustCompact } from './revision-bump.ts';
 import { type PlainFile, plainFileOf, type Verified, withVerified } from './verified.ts';
@@ -50,35 +51,50 @@ export function needsRewriting(content: Content): boolean {
 }
 
 async function copy(request: DatabaseRequest, file: DatabaseFile, context: RestoreContext): Promise<BuiltDatabase> {
-  const { source, cluster, content, minor, scratchDirectory } = request;
-  const { signal, progress } = context;
-  return await withVerified({ source, file: plainFileOf(file), scratchDirectory }, context, async ({ read, db, scanned }) => {
+  const { source, content, scratchDirectory } = request;
+  const { signal } = context;
+  const plain = plainFileOf(file);
+  const recorded = recordedStatsOf(source, content);
+  if (recorded !== undefined) return replaceCluster(request, file, await copyWithoutScan(source, plain, signal), recorded, context);
+  return withVerified({ source, file: plain, scratchDirectory }, context, async ({ read, db, scanned }) => {
     const { head, kubernetes } = scanned;
-    const order = db.meta.order.name;
-    if (order !== HOST_ORDER)
-      throw refused(
-        `the snapshot was written on a ${order} host, but this host is ${HOST_ORDER}`,
-        '`restore --defragmented` rewrites the database in the byte order of this host',
-      );
-    await requireStartable(db, head, request, signal);
-    const bumped = bumpedRevision(head.revision, content, kubernetes);
-    const stats = await computeStats(scanned, bumped, signal);
-    progress({ step: 'build', message: `writing the members into ${request.path}` });
-    const logOffset = await readLogOffset(db, { ...head, bumped }, request, signal);
-    const edits = await clusterEdits(db, { cluster, minor, compacted: bumped, logOffset }, signal);
-    const { bytes } = await editBuckets(file.access(read.databaseBytes), edits, file, signal);
-    await file.truncate(bytes);
-    return {
-      ...stats,
-      source: read,
-      bytes,
-      raisedFrom: bumped === undefined ? undefined : head.revision,
-      logOffset,
-      droppedAlarms: head.alarms.length,
-      orphanedLeases: 0,
-      builder: 'native',
-    };
+    const stats = await computeStats(scanned, bumpedRevision(head.revision, content, kubernetes), signal);
+    return replaceCluster(request, file, { read, db, head }, stats, context);
   });
+}
+
+/** Turns the copy into the database of the new cluster. */
+async function replaceCluster(
+  request: DatabaseRequest,
+  file: DatabaseFile,
+  { read, db, head }: CopiedSource,
+  stats: DatabaseStats,
+  { signal, progress }: RestoreContext,
+): Promise<BuiltDatabase> {
+  const { cluster, minor } = request;
+  const order = db.meta.order.name;
+  if (order !== HOST_ORDER)
+    throw refused(
+      `the snapshot was written on a ${order} host, but this host is ${HOST_ORDER}`,
+      '`restore --defragmented` rewrites the database in the byte order of this host',
+    );
+  await requireStartable(db, head, request, signal);
+  progress({ step: 'build', message: `writing the members into ${request.path}` });
+  const bumped = stats.revision > head.revision ? stats.revision : undefined;
+  const logOffset = await readLogOffset(db, { ...head, bumped }, request, signal);
+  const edits = await clusterEdits(db, { cluster, minor, compacted: bumped, logOffset }, signal);
+  const { bytes } = await editBuckets(file.access(read.databaseBytes), edits, file, signal);
+  await file.truncate(bytes);
+  return {
+    ...stats,
+    source: read,
+    bytes,
+    raisedFrom: bumped === undefined ? undefined : head.revision,
+    logOffset,
+    droppedAlarms: head.alarms.length,
+    orphanedLeases: 0,
+    builder: 'native',
+  };
 }
 
 // Writes a new database, for a restore that excludes records or removes free pages. The source is first written to a

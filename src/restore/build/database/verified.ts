@@ -9,12 +9,13 @@ import { WardenError } from '../../../errors.ts';
 import { isComparable } from '../../../format/proof.ts';
 import { inspectScratch } from '../../../inspect/scratch.ts';
 import { hashKv } from '../../../mvcc/hash-kv.ts';
+import type { Head } from '../../../mvcc/head.ts';
 import { createIntegrityScan } from '../../../mvcc/integrity-scan/integrity-scan.ts';
 import type { IntegrityScan, IntegrityScanResult } from '../../../mvcc/integrity-scan/types.ts';
 import { openRecords } from '../../../mvcc/records.ts';
 import type { Scratch } from '../../../mvcc/scratch.ts';
 import { release } from '../../../store/release-buffer.ts';
-import type { DatabaseRead, InPlaceDatabase, RestoreContext, RestoreSource } from '../types.ts';
+import type { DatabaseRead, DatabaseSink, InPlaceDatabase, RestoreContext, RestoreSource } from '../types.ts';
 import type { DatabaseFile } from './file.ts';
 
 export interface PlainFile {
@@ -40,6 +41,30 @@ export function plainFileOf(file: DatabaseFile): PlainFile {
     write: (offset, bytes) => file.write(offset, bytes),
     clear: () => file.truncate(0),
     access: (size) => file.access(size),
+  };
+}
+
+interface SinkListener {
+  /** Called while the block is being written. */
+  onBlock(block: Buffer): void;
+  onRestart(): Promise<void>;
+}
+
+export function sinkOf(file: PlainFile, listener?: SinkListener): DatabaseSink {
+  let at = 0;
+  return {
+    ahead: file.ahead,
+    write(block) {
+      const writing = file.write(at, block);
+      at += block.length;
+      listener?.onBlock(block);
+      return writing;
+    },
+    async restart() {
+      await listener?.onRestart();
+      at = 0;
+      await file.clear();
+    },
   };
 }
 
@@ -71,27 +96,19 @@ export async function withVerified<Result>(
   const sweep = createSweeper();
   let scan = await startScan();
   try {
-    let at = 0;
     const onBlock = (block: Buffer): void => scan.write(block);
-    const build = file.anyOrder === true ? source.buildInto : undefined;
-    function write(block: Buffer): void | Promise<void> {
-      const writing = file.write(at, block);
-      at += block.length;
-      scan.write(block);
-      return writing;
-    }
-    async function restart(): Promise<void> {
+    async function onRestart(): Promise<void> {
       await scan.close();
       scan = await startScan();
-      at = 0;
-      await file.clear();
     }
-    const sink = { ahead: file.ahead, write, restart };
+    const build = file.anyOrder === true ? source.buildInto : undefined;
+    const sink = sinkOf(file, { onBlock, onRestart });
     const read = build === undefined ? await source.readInto(sink, signal) : await buildAndRead(build, file, onBlock, signal);
     progress({ step: 'check', message: `proving ${source.name}` });
     const scanned = await scan.finish(file.access(read.databaseBytes), signal);
     // Use a separate accessor, because a read invalidates the previous buffer of the same accessor.
     const verified = { read: withRepairs(read, repairs), db: await openBolt(file.access(read.databaseBytes), signal), scanned, scratch };
+    compareWithManifest(source, scanned.head, scanned.keyCount);
     await compareWithMembers(source, verified, signal);
     return await use(verified);
   } finally {
@@ -105,21 +122,20 @@ export function withRepairs(read: DatabaseRead, repairs: readonly string[]): Dat
   return { ...read, doubts: [...(read.doubts ?? []), ...repairs, 'defragment the new cluster, or its backups may be marked as suspect'] };
 }
 
-async function compareWithMembers(
-  { name, proof, backup }: RestoreSource,
-  { scanned, db, scratch }: Verified,
-  signal: AbortSignal,
-): Promise<void> {
-  const { head, keyCount } = scanned;
+/** The source has relied on the manifest's compact revision when it decided which hashes to compute. */
+export function compareWithManifest({ name, backup }: RestoreSource, head: Head, keyCount?: number): void {
   const manifest = backup?.manifest;
-  // The source also relied on the manifest's compact revision when it decided which hashes to compute.
   for (const [what, found, expected] of [
     ['revision', head.revision, manifest?.revision],
     ['compact revision', head.compactRevision, manifest?.compactRevision],
     ['number of keys', keyCount, manifest?.keyCount],
   ] as const)
-    if (expected !== undefined && String(found) !== String(expected))
+    if (found !== undefined && expected !== undefined && String(found) !== String(expected))
       throw mismatchError(`the ${what} of ${name} is ${found}, but its manifest says ${expected}`);
+}
+
+async function compareWithMembers({ name, proof }: RestoreSource, { scanned, db, scratch }: Verified, signal: AbortSignal): Promise<void> {
+  const { head } = scanned;
   if (proof === undefined) return;
   const compactRevision = BigInt(proof.compactRevision);
   if (!isComparable(proof, head) || (await scanned.hashKv(compactRevision, signal)) === proof.hash) return;
