@@ -17,7 +17,6 @@ import type { Store } from '../store/types.ts';
 import { clusterText } from '../util/names.ts';
 import { raceTimeout } from '../util/timeouts.ts';
 import { succeeds } from '../util/waiting.ts';
-import type { BackupResult } from './take/manifest.ts';
 
 type Encryption = Pick<ClusterConfig, 'encryption'>;
 
@@ -52,13 +51,10 @@ export async function requireMatchingIdentities({ clusters }: Config): Promise<v
   }
 }
 
-/** Adds the warning to the result of a backup that this configuration has just taken. */
-export async function withIdentityWarnings(result: BackupResult, cluster: Encryption): Promise<BackupResult> {
-  if (result.outcome === 'skipped') return result;
-  return { ...result, warnings: [...result.warnings, ...(await findIdentityWarnings(cluster))] };
-}
-
-async function findIdentityWarnings(cluster: Encryption): Promise<{ readonly code: 'identity-mismatch'; readonly message: string }[]> {
+/** Returns the warning for a backup that this configuration has just taken. */
+export async function findIdentityWarnings(
+  cluster: Encryption,
+): Promise<{ readonly code: 'identity-mismatch'; readonly message: string }[]> {
   const mismatch = await findRecipientMismatch(cluster);
   return mismatch === undefined ? [] : [{ code: 'identity-mismatch', message: `${mismatch}: ${REMEDY}` }];
 }

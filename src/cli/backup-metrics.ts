@@ -1,6 +1,6 @@
 /** Writes the file of `--metrics-file`. The alerts in deploy/prometheus use these metrics. */
 import type { BackupResult } from '../backup/backup.ts';
-import type { BackupAndPruning } from '../backup/without-daemon.ts';
+import type { BackupAndPruning } from '../backup/backup.ts';
 import { AGE_WITHOUT_SCHEDULE_MS } from '../config/load/build-cluster.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';

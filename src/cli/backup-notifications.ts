@@ -1,6 +1,6 @@
 /** Reports the outcome of `backup` to the receivers, because a timer has nobody who reads its output. */
 import { backupShortcomingsOf, pruneShortcomingsOf } from '../backup/shortcomings.ts';
-import type { BackupAndPruning } from '../backup/without-daemon.ts';
+import type { BackupAndPruning } from '../backup/backup.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { notify, uncheckedByBackup } from '../daemon/once/notifications.ts';
 import { explained } from '../errors.ts';

@@ -4,8 +4,7 @@
  */
 import { lstat, rename, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { BackupResult } from '../backup/backup.ts';
-import { backUpTo } from '../backup/without-daemon.ts';
+import { backUp, type BackupResult } from '../backup/backup.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import type { JobContext } from '../context.ts';
 import { changeOwner, type Owner } from '../data-dir/files.ts';
@@ -94,7 +93,7 @@ export async function takeFirstBackup(plan: InitPlan, first: FirstBackup, initCo
     // After a recovery, each of several clusters gets a backup. The second must not find the first.
     let settling: Promise<void> | undefined;
     const afterLock = (): Promise<void> => (settling ??= settleKey());
-    return (await backUpTo(stores, request, { prune: false, afterLock }, context)).result;
+    return (await backUp({ ...request, caller: 'other-command', stores, afterLock }, context)).result;
   });
   return { backup, warnings };
 }

@@ -1,5 +1,5 @@
 /** Makes the new cluster known: in its own data, and in the stores. A store that is down never stops a recovery. */
-import { backUpTo } from '../backup/without-daemon.ts';
+import { backUp } from '../backup/backup.ts';
 import { openGate } from '../catalog/encryption-gate.ts';
 import { successionsOf } from '../catalog/generations/successions.ts';
 import { asError, explained } from '../errors.ts';
@@ -135,7 +135,7 @@ export async function backUpSuccessor(journal: BuiltCluster, endpoints: readonly
   const own = { ...cluster, backup, endpoints, encryption: { ...cluster.encryption, recipients } };
   const request = { cluster: cluster.name, label: 'after recover', onNewGeneration: 'refuse', manual: true, endsRecovery: true } as const;
   const acceptCluster = journal.successions?.length === 0;
-  const taken = await backUpTo(stores, { ...request, acceptCluster }, { prune: false }, withCluster(context, own)).catch(asError);
+  const taken = await backUp({ ...request, caller: 'other-command', stores, acceptCluster }, withCluster(context, own)).catch(asError);
   context.signal.throwIfAborted();
   if (taken instanceof Error) return fail(explained(taken));
   const { id, outcome, suspect } = taken.result;

@@ -4,7 +4,7 @@ import { readSources } from './import-graph.ts';
 
 /** These files read marks to show them. What they find is never restored, compared or removed. */
 const DISPLAY = {
-  'backup/backup.ts': 'names the previous backup in the record of runs',
+  'backup/record-run.ts': 'names the previous backup in the record of runs',
   'cli/commands/backups/list.ts': 'counts the damaged and the suspect backups, for the overview of all clusters',
   'cli/output/backups.ts': 'the notes of `list` about superseded backups',
   'cli/status/protection.ts': 'counts the suspect backups, and names the stores with a verified copy',

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { loadConfig } from '../../src/config/load/load.ts';
 import type { Config } from '../../src/config/types.ts';
-import { runBackup, type BackupResult } from '../../src/backup/backup.ts';
+import { backUp, type BackupResult } from '../../src/backup/backup.ts';
 import type { JobContext, ProgressEvent } from '../../src/context.ts';
 import { silentLogger } from '../../src/telemetry/logger.ts';
 import type { BackupRequest } from '../../src/backup/take/backup-run.ts';
@@ -91,7 +91,9 @@ export function product(options: ProductOptions): Product {
     disk,
     progress,
     context,
-    backup: (request, changes) =>
-      runBackup({ cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse', ...request }, context(changes)),
+    async backup(request, changes) {
+      const defaults = { caller: 'daemon', cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' } as const;
+      return (await backUp({ ...defaults, ...request }, context(changes))).result;
+    },
   };
 }

@@ -10,11 +10,11 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
 import { LOG_MESSAGES } from '../../telemetry/logger.ts';
-import type { BackupRun } from './backup-run.ts';
+import type { LockingRun } from './backup-run.ts';
 import { type BackupResult, resultOfConcurrentBackup } from './manifest.ts';
 
 /** Whether there is already a backup for the scheduled time of the request. */
-export async function isSlotServed(run: BackupRun, catalog: Catalog, view: ClusterView): Promise<boolean> {
+export async function isSlotServed(run: LockingRun, catalog: Catalog, view: ClusterView): Promise<boolean> {
   const { coordination, context } = run;
   const { slot } = run.request;
   if (slot === undefined) return false;
@@ -37,7 +37,7 @@ export async function isSlotServed(run: BackupRun, catalog: Catalog, view: Clust
 }
 
 /** Records in etcd that this backup serves its slot, so that other daemons skip the slot. */
-export async function recordSlot({ request, coordination, context, callerSignal }: BackupRun, id: string): Promise<void> {
+export async function recordSlot({ request, coordination, context, callerSignal }: LockingRun, id: string): Promise<void> {
   if (request.slot === undefined) return;
   try {
     await coordination?.recordSlot(request.slot, id, callerSignal);
@@ -48,7 +48,7 @@ export async function recordSlot({ request, coordination, context, callerSignal 
 
 /** @returns the backup that another process took while this one waited for the lock, if it satisfies the request */
 export function reuseConcurrentBackup(
-  run: BackupRun,
+  run: LockingRun,
   assignment: GenerationAssignment,
   initialView: ClusterView,
 ): BackupResult | undefined {

@@ -1,14 +1,13 @@
-/** The request for one backup of one cluster, and the state that its phases share. */
+/** The request for a backup, and the run that its phases fill. */
 import type { GenerationAssignment, HistoryRequest } from '../../catalog/generations/assignment.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { accessOf } from '../../etcd/client/access.ts';
-import { ClusterLock } from '../../etcd/coordination/cluster-lock.ts';
-import { type Coordination, openCoordination } from '../../etcd/coordination/coordination.ts';
+import type { ClusterLock } from '../../etcd/coordination/cluster-lock.ts';
+import type { Coordination } from '../../etcd/coordination/coordination.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import type { BackupWarning, Warn } from '../../format/backup-warnings.ts';
-import { backupLockPurpose } from '../../format/stored-texts.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
@@ -18,6 +17,16 @@ import type { BackupResult } from './manifest.ts';
 import type { Relatives } from './succession.ts';
 
 export interface BackupRequest extends HistoryRequest {
+  /**
+   * * `daemon`: a job of the daemon or of `run --once`. Later jobs remove leftovers, prune, and tidy the record of runs.
+   * * `backup`: that command, typed or started by a timer. It does that work itself.
+   * * `other-command`: one step of `init` or `recover`. It removes only leftovers.
+   */
+  readonly caller: 'daemon' | 'backup' | 'other-command';
+  /** Stores that the caller has opened. By default, the backup opens those of the cluster. */
+  readonly stores?: readonly Store[] | undefined;
+  /** Runs under the lock, if etcd can grant it, and before anything is written. Its failure is that of the backup. */
+  readonly afterLock?: (() => Promise<void>) | undefined;
   readonly label?: string | undefined;
   /** The scheduled time (RFC 3339). The backup is skipped if another daemon has already taken it. */
   readonly slot?: string | undefined;
@@ -33,8 +42,8 @@ export interface BackupRequest extends HistoryRequest {
    * `index` job. Without a private key, only this job can index an encrypted backup, so it always does.
    */
   readonly index?: 'now' | 'later' | undefined;
-  /** If a store is full, first remove the backups that the retention policy allows to be removed. */
-  readonly freeUpSpace?: boolean | undefined;
+  /** Apply retention after the backup. If a store is full, apply it before too, as the daemon's backups do. */
+  readonly prune?: boolean | undefined;
   /** A manual backup waits until another process has finished its backup or other work on the members. */
   readonly manual?: boolean | undefined;
   /** The backup is meant to lack the encryption, signature or host files that earlier ones had. */
@@ -51,33 +60,18 @@ export interface TakenBackup {
   readonly catalog?: Catalog | undefined;
 }
 
-export interface BackupHooks {
-  /** Runs under the lock, if etcd can grant it, and before anything is written. Its failure is that of the backup. */
-  readonly afterLock?: (() => Promise<void>) | undefined;
-  /** Receives what the stores have before this backup. */
-  readonly onListed?: (catalog: Catalog) => void;
-  /** Removes leftovers before the backup needs any space. Its failure is only a warning. */
-  readonly afterListing: ((catalog: Catalog, signal: AbortSignal) => Promise<void>) | undefined;
-  /** Receives the other clusters of a recovery as soon as they are known, because this backup may still fail. */
-  readonly onRelatives?: (relatives: Relatives) => void;
-  /** Receives the result before the key index is built, which can only add warnings to it. */
-  readonly onPublished?: (result: BackupResult) => void;
-}
-
+/** The backup of one cluster. The phases fill it, and the caller reads it afterwards, also after a failure. */
 export interface BackupRun {
-  readonly request: BackupRequest;
-  readonly hooks: BackupHooks;
-  readonly cluster: ClusterConfig;
+  request: BackupRequest;
+  /** The gate adds the recipients. */
+  cluster: ClusterConfig;
   readonly access: ClusterAccess;
-  /** All open stores of the cluster. */
-  readonly stores: readonly Store[];
+  /** All open stores of the cluster. After the gate, they refuse plain data if they must. */
+  stores: readonly Store[];
   /** The stores that get this backup, and which of them have failed. */
   readonly destinations: Destinations;
-  /** Undefined if coordination is disabled. */
-  readonly coordination: Coordination | undefined;
-  readonly lock: ClusterLock;
-  /** Its signal combines the next two. */
-  readonly context: JobContext;
+  /** Its signal combines the next two. From the snapshot on, it also aborts if another process takes the lock. */
+  context: JobContext;
   readonly callerSignal: AbortSignal;
   /** Aborts after `backup.timeout`. */
   readonly timeoutSignal: AbortSignal;
@@ -90,36 +84,43 @@ export interface BackupRun {
   readonly warnings: BackupWarning[];
   /** Logs a warning, and adds it to the list. A second attempt does not repeat a warning. */
   readonly warn: Warn;
+  /** What the stores had before this backup. Undefined until they are listed. */
+  listed: Catalog | undefined;
+  /** The other clusters of a recovery. They need a backup even if this one fails. */
+  relatives: Relatives;
+  /** Set once the backup is published. Resolves when the key index is stored and the spool is removed, and never rejects. */
+  indexing: Promise<void> | undefined;
 }
 
-/** A run that has decided to take a snapshot. The signal of its context also aborts if another process takes the lock. */
-export interface SnapshotRun extends BackupRun {
+/** The run, with its client for the cluster lock. */
+export interface LockingRun extends BackupRun {
+  /** Undefined if coordination is disabled. */
+  readonly coordination: Coordination | undefined;
+  readonly lock: ClusterLock;
+}
+
+/** The run, once it has decided to take a snapshot. */
+export interface SnapshotRun extends LockingRun {
   readonly view: ClusterView;
   readonly catalog: Catalog;
   /** Preliminary, because it rests on the member statuses. The history check refines it with the snapshot's records. */
   readonly assignment: GenerationAssignment;
 }
 
-/** Starts the timeout. The caller must close `coordination`. */
-export function openRun(request: BackupRequest, stores: readonly Store[], context: JobContext, hooks: BackupHooks): BackupRun {
-  const { logger, progress } = context;
+/** Starts the timeout. */
+export function openRun(request: BackupRequest, stores: readonly Store[], context: JobContext): BackupRun {
+  const { logger } = context;
   const cluster = clusterOf(context.config, request.cluster);
-  const { keyPrefix, backup } = cluster;
-  const access = accessOf(cluster);
+  const { backup } = cluster;
   const timeoutSignal = abortAfter(backup.timeoutMs);
-  const coordination = cluster.coordinate ? openCoordination(access, { keyPrefix, logger }) : undefined;
-  const purpose = backupLockPurpose(cluster.name);
   const targets = stores.filter(({ name }) => backup.baseStores?.includes(name) !== true);
   const warnings: BackupRun['warnings'] = [];
   return {
     request,
-    hooks,
     cluster,
-    access,
+    access: accessOf(cluster),
     stores,
     destinations: new Destinations(targets, logger),
-    coordination,
-    lock: new ClusterLock(coordination, { work: 'backup', purpose, keyPrefix, logger, manual: request.manual, progress }),
     context: { ...context, signal: AbortSignal.any([context.signal, timeoutSignal]) },
     callerSignal: context.signal,
     timeoutSignal,
@@ -132,6 +133,9 @@ export function openRun(request: BackupRequest, stores: readonly Store[], contex
       warnings.push({ code, message });
       logger.warn({ code }, message);
     },
+    listed: undefined,
+    relatives: { endpoints: [], isSuperseded: false },
+    indexing: undefined,
   };
 }
 

@@ -1,5 +1,5 @@
 /**
- * Starts the checks that run alongside the stream, and collects their results afterwards. Only `take-backup.ts` rejects a
+ * Starts the checks that run alongside the stream, and collects their results afterwards. Only `sources.ts` rejects a
  * snapshot. What is found here becomes a warning, or marks the backup as suspect.
  */
 import { randomBytes } from 'node:crypto';

@@ -17,17 +17,14 @@ import type { BackupRun, SnapshotRun } from './backup-run.ts';
 
 const STATUS_TIMEOUT_MS = 2_000;
 
-type ChosenGeneration = Pick<SnapshotRun, 'catalog' | 'assignment' | 'request'>;
+type ChosenGeneration = Pick<SnapshotRun, 'catalog' | 'assignment'>;
 
 /** @throws WardenError `refused` for a clone or a new generation that the caller must accept first */
-export async function chooseGeneration(
-  { request: requested, access, context }: BackupRun,
-  listed: Catalog,
-  view: ClusterView,
-): Promise<ChosenGeneration> {
-  const { signal } = context;
+export async function chooseGeneration(run: BackupRun, listed: Catalog, view: ClusterView): Promise<ChosenGeneration> {
   // Only a configured endpoint can show that a new history is ours.
-  const request = view.fallback === 'unconfirmed' ? { ...requested, onNewGeneration: 'refuse' as const } : requested;
+  if (view.fallback === 'unconfirmed') run.request = { ...run.request, onNewGeneration: 'refuse' };
+  const { request, access } = run;
+  const { signal } = run.context;
   const probed = { view, access };
   const observed = observedClusterOf(view);
   const catalog = await identifyOwnerByProbe(withSurvivorAsOwner(listed, observed), probed, signal);
@@ -41,7 +38,7 @@ export async function chooseGeneration(
   // A run that frees up space for this backup removes nothing of another cluster.
   const { generationId, parent } = assignment;
   const mayStillBeRefused = parent !== undefined && !acceptCluster;
-  return { catalog: mayStillBeRefused ? withTentativeOwner(catalog, generationId) : withOwner(catalog, generationId), assignment, request };
+  return { catalog: mayStillBeRefused ? withTentativeOwner(catalog, generationId) : withOwner(catalog, generationId), assignment };
 }
 
 export function sourceOf({ view, access }: ProbedCluster, signal: AbortSignal): BackupSource {

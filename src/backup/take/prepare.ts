@@ -13,21 +13,62 @@ import { notesOf } from '../../etcd/cluster/cluster-view.ts';
 import { confirmQuorum } from '../../etcd/cluster/confirm-quorum.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { isMajorityDown } from '../../etcd/cluster/voters.ts';
+import { ClusterLock } from '../../etcd/coordination/cluster-lock.ts';
+import { openCoordination } from '../../etcd/coordination/coordination.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { Signer } from '../../format/signatures.ts';
+import { backupLockPurpose } from '../../format/stored-texts.ts';
 import type { Manifest } from '../../format/types.ts';
+import { connectEarly } from '../../store/stores.ts';
 import { storesText } from '../../util/names.ts';
 import { unshiftAll } from '../../util/values.ts';
 import { findEncryptedUnderOtherName } from '../second-name.ts';
-import type { BackupRun, SnapshotRun } from './backup-run.ts';
+import type { BackupRun, LockingRun, SnapshotRun } from './backup-run.ts';
 import { gatedStores, SLOW_STORE_GRACE_MS } from './destinations.ts';
 import type { PublishedBackup, UnpublishedBackup } from './publish-backup.ts';
 import { learnSuccessions, runningRelatives, supersededWarning } from './succession.ts';
 
-// Probes the members, and acquires the lock of the cluster that they belong to.
+// Probes the members, acquires the lock of the cluster that they belong to, and lists the stores.
 
-/** If etcd cannot grant the lock, the backup continues with a warning. The caller releases the lock, also after an error. */
-export async function probeAndLock(run: BackupRun): Promise<ClusterView> {
+/**
+ * Sends no request yet. The caller releases the lock and closes `coordination`, also after an error.
+ * @throws WardenError `config-invalid` if an endpoint cannot be used
+ */
+export function addLock(run: BackupRun): LockingRun {
+  const { request, cluster, access } = run;
+  const { logger, progress } = run.context;
+  const { keyPrefix } = cluster;
+  const coordination = cluster.coordinate ? openCoordination(access, { keyPrefix, logger }) : undefined;
+  const purpose = backupLockPurpose(cluster.name);
+  const lock = new ClusterLock(coordination, { work: 'backup', purpose, keyPrefix, logger, manual: request.manual, progress });
+  return Object.assign(run, { coordination, lock });
+}
+
+export interface Listing {
+  readonly listed: Catalog;
+  /** The members when the backup started. */
+  readonly initialView: ClusterView;
+  readonly view: ClusterView;
+}
+
+export async function lockAndList(run: LockingRun): Promise<Listing> {
+  const stopConnecting = connectEarly(run.stores, run.context.signal);
+  try {
+    const initialView = await probeAndLock(run);
+    await run.request.afterLock?.();
+    // List under the lock, so that the second of two first backups sees the other. Otherwise each would start its own history.
+    const listed = await listStores(run, initialView);
+    stopConnecting();
+    const superseded = supersededWarning(listed, initialView);
+    if (superseded !== undefined) run.warn('superseded', superseded);
+    return { listed, initialView, view: await probeAgainIfStale(run, listed, initialView) };
+  } finally {
+    stopConnecting();
+  }
+}
+
+/** If etcd cannot grant the lock, the backup continues with a warning. */
+async function probeAndLock(run: LockingRun): Promise<ClusterView> {
   const { access, lock, context } = run;
   const { signal, logger } = context;
   context.progress({ step: 'choose', message: 'querying the members' });
@@ -42,7 +83,7 @@ export async function probeAndLock(run: BackupRun): Promise<ClusterView> {
     await locking;
     lock.requireCluster(view.clusterId);
   } catch (error) {
-    // List the stores anyway, to report a successor to `onRelatives`. It has its own lock, and still needs its backup.
+    // List the stores anyway, to find a successor. It has its own lock, and still needs its backup.
     const hasOtherCluster = view.strays.some(({ clusterId }) => clusterId !== view.clusterId);
     if (hasOtherCluster) await listStores(run, view).catch(() => undefined);
     throw error;
@@ -57,7 +98,7 @@ export async function probeAndLock(run: BackupRun): Promise<ClusterView> {
  * Probes again if another process may have acted since the first probe. It may have transferred leadership. It may also
  * have taken a backup, which would look as if the history had moved back.
  */
-export async function probeAgainIfStale({ access, lock, context }: BackupRun, catalog: Catalog, view: ClusterView): Promise<ClusterView> {
+async function probeAgainIfStale({ access, lock, context }: LockingRun, catalog: Catalog, view: ClusterView): Promise<ClusterView> {
   const looksNew = (probed: ClusterView): boolean => detectGeneration(catalog, observedClusterOf(probed)).kind === 'new';
   const mayBeStale = lock.waitedFor !== undefined || looksNew(view);
   if (!mayBeStale) return view;
@@ -74,7 +115,7 @@ const HISTORY_LISTING_TIMEOUT_MS = 30_000;
  * Reads the catalog, with the recoveries that only etcd knows of. Unreachable stores are dropped from the destinations.
  * @throws WardenError when no store is left
  */
-export async function listStores(run: BackupRun, view: ClusterView): Promise<Catalog> {
+async function listStores(run: BackupRun, view: ClusterView): Promise<Catalog> {
   const { cluster, access, stores, destinations, context } = run;
   context.progress({ step: 'choose', message: `listing ${storesText(stores)}` });
   const listed = await readTrustedCatalog(stores, cluster.name, context, {
@@ -89,13 +130,9 @@ export async function listStores(run: BackupRun, view: ClusterView): Promise<Cat
   destinations.dropUnreachable(listed);
   context.progress({ step: 'choose', message: 'comparing the members with the backups in the stores' });
   const catalog = await learnSuccessions(listed, view, { cluster, stores: destinations.responsive }, context);
-  run.hooks.onRelatives?.(runningRelatives(catalog, view, access));
+  run.listed = catalog;
+  run.relatives = runningRelatives(catalog, view, access);
   return catalog;
-}
-
-export function warnIfSuperseded(run: BackupRun, catalog: Catalog, view: ClusterView): void {
-  const warning = supersededWarning(catalog, view);
-  if (warning !== undefined) run.warn('superseded', warning);
 }
 
 /**
@@ -115,20 +152,22 @@ export function catalogForRetention({ signer, snapshot }: UnpublishedBackup, { r
 // Passes a backup through the gate: it gets its recipients, or is stored plain where that is allowed, or is refused.
 
 /**
- * @returns the run with its recipients, and with stores that refuse plain data if they must
+ * Gives the run its recipients, or stores that refuse plain data if they must.
  * @throws WardenError `refused` if there is no key, and no store may get plain data
  */
-export async function passGate(run: BackupRun, catalog: Catalog, view: ClusterView): Promise<BackupRun> {
+export async function passGate(run: BackupRun, catalog: Catalog, view: ClusterView): Promise<void> {
   const { cluster, request, destinations, context } = run;
   const acceptsPlainData = request.acceptLessProtection === true;
   const gate = await openGate({ settings: cluster, catalog, stores: run.stores, acceptsPlainData }, context);
   const { recipients, refusal } = gate;
-  if (recipients.length > 0) return { ...run, cluster: { ...cluster, encryption: { ...cluster.encryption, recipients } } };
+  if (recipients.length > 0) {
+    run.cluster = { ...cluster, encryption: { ...cluster.encryption, recipients } };
+    return;
+  }
   if (refusal !== undefined) throw refusal;
   if (catalog.backups.length === 0 && !acceptsPlainData) await refuseBesideEncrypted(run, view);
-  const stores = gatedStores(run.stores, gate);
-  destinations.replaceStores(stores);
-  return { ...run, stores };
+  run.stores = gatedStores(run.stores, gate);
+  destinations.replaceStores(run.stores);
 }
 
 /** A host that lacks the configuration file, or cannot read it, does not know the name of the cluster either. */

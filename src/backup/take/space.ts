@@ -83,7 +83,8 @@ export class StoreSpace {
   }
 
   get canFreeUp(): boolean {
-    return this.#run.request.freeUpSpace === true;
+    const { caller, prune } = this.#run.request;
+    return caller === 'daemon' || prune === true;
   }
 
   /** If true, the catalog of the run is stale. */

@@ -333,7 +333,7 @@ export class BackupSchedule {
     return newestMs !== undefined && newestMs >= slotMs && newestMs <= clock.now();
   }
 
-  /** Queues the job that calls `runBackup` in a child process. It backs up a new generation too, because no operator can be prompted. */
+  /** Queues the job that calls `backUp` in a child process. It backs up a new generation too, because no operator can be prompted. */
   #submitBackup(slotMs: number | undefined): ActiveBackup {
     const { clock, queue, postBackupTasks } = this.#context;
     const { slowStores } = postBackupTasks;

@@ -59,7 +59,10 @@ export const JOBS = {
     lane: 'backup',
     order: 0,
     exclusive: true,
-    run: async (request: BackupRequest, context) => (await import('../../backup/backup.ts')).runBackup(request, context),
+    run: async (request: Omit<BackupRequest, 'caller' | 'stores' | 'afterLock' | 'prune'>, context) => {
+      const { backUp } = await import('../../backup/backup.ts');
+      return (await backUp({ ...request, caller: 'daemon' }, context)).result;
+    },
   },
   maintain: {
     lane: 'maintenance',

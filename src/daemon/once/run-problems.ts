@@ -1,8 +1,7 @@
 /** Selects the problems that a run without a daemon exports in its metrics file. docs/reference/alerts.md says which alerts they fire. */
-import type { BackupResult } from '../../backup/backup.ts';
+import type { BackupAndPruning, BackupResult } from '../../backup/backup.ts';
 import { storeWarningsOf } from '../../backup/inventory/limits.ts';
 import { pruneShortcomingsOf } from '../../backup/shortcomings.ts';
-import type { BackupAndPruning } from '../../backup/without-daemon.ts';
 import { OtherClusterError } from '../../catalog/generations/refusal.ts';
 import { errorDetails } from '../../errors.ts';
 import { codesWhere, FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';

@@ -4,13 +4,13 @@ import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { holdBackup } from '../../../src/catalog/removal/hold.ts';
 import * as keyIndex from '../../../src/backup/key-index.ts';
-import { backUpTo, type BackupAndPruning } from '../../../src/backup/without-daemon.ts';
+import { backUp, type BackupAndPruning } from '../../../src/backup/backup.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { memoryStore, type MemoryStore } from '../../support/stores/memory-store.ts';
 import { product, type Product } from '../../support/product.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const REQUEST = { cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' } as const;
+const REQUEST = { caller: 'other-command', cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' } as const;
 
 let cluster: Cluster;
 let directory: string;
@@ -34,18 +34,18 @@ function hold(id: string): void {
   void holdBackup([store], { cluster: 'main', id }, 'needed', facts);
 }
 
-async function backUp(duringStream = (): void => {}): Promise<BackupAndPruning & { readonly lists: readonly string[] }> {
+async function backUpAndPrune(duringStream = (): void => {}): Promise<BackupAndPruning & { readonly lists: readonly string[] }> {
   store.now = new Date();
   store.calls.length = 0;
   const context = subject.context({ progress: ({ step }) => (step === 'publish' ? duringStream() : undefined) });
-  const outcome = await backUpTo([store], REQUEST, { prune: true }, context);
+  const outcome = await backUp({ ...REQUEST, stores: [store], prune: true }, context);
   return { ...outcome, lists: store.calls.filter((call) => call.startsWith('list')) };
 }
 
 test('a backup that removes an old one lists the whole store once, and after that only the objects of individual backups', async () => {
-  const first = await backUp();
+  const first = await backUpAndPrune();
   expect(first.lists).toEqual(['list main/']);
-  const second = await backUp();
+  const second = await backUpAndPrune();
   expect(second.prune).toMatchObject({
     lines: [
       { id: first.result.id, outcome: 'removed' },
@@ -55,7 +55,7 @@ test('a backup that removes an old one lists the whole store once, and after tha
   const backupIds = [first, second].map(({ result }) => result.id);
   expect(second.lists.filter((call) => !backupIds.some((id) => call.includes(id)))).toEqual(['list main/']);
 
-  const third = await backUp(() => hold(second.result.id));
+  const third = await backUpAndPrune(() => hold(second.result.id));
   expect(third.prune).toMatchObject({
     lines: [
       { id: second.result.id, outcome: 'kept' },
@@ -70,7 +70,7 @@ test('the rules of a bucket are requested before the lock is held, and the store
   bucket.readExpiry = readExpiry;
   let seen;
   const afterLock = async (): Promise<void> => void (seen = { ruleRequests: readExpiry.mock.calls.length, calls: [...bucket.calls] });
-  const { result } = await backUpTo([bucket], REQUEST, { prune: false, afterLock }, subject.context());
+  const { result } = await backUp({ ...REQUEST, stores: [bucket], afterLock }, subject.context());
   expect(seen).toEqual({ ruleRequests: 1, calls: [] });
   expect(result.outcome).toBe('complete');
 });
@@ -83,7 +83,7 @@ test('a run is recorded once, after its manifest, and without a wait for its key
     return [];
   });
   onTestFinished(() => indexing.mockRestore());
-  const { result } = await backUpTo([bucket], REQUEST, { prune: false }, subject.context());
+  const { result } = await backUp({ ...REQUEST, stores: [bucket] }, subject.context());
   expect(indexing).toHaveResolvedTimes(1);
   expect(writes()).toEqual([expect.stringContaining(`put main/${result.id}`), expect.stringContaining('put _runs/')]);
 });

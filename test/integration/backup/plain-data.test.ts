@@ -7,7 +7,7 @@ import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { loadIdentities } from '../../../src/archive/age/age.ts';
 import { decodeBytes } from '../../../src/archive/decode.ts';
-import { type BackupResult, runBackup } from '../../../src/backup/backup.ts';
+import { backUp as runBackup, type BackupResult } from '../../../src/backup/backup.ts';
 import { indexNewest } from '../../../src/backup/key-index.ts';
 import { copyMissing } from '../../../src/backup/transfer/copy.ts';
 import { ImportBatch } from '../../../src/backup/transfer/import-batch.ts';
@@ -95,8 +95,8 @@ function later(context: JobContext): JobContext {
   return { ...context, now: () => new Date(Date.now() + 12 * HOUR_MS) };
 }
 
-function backUp({ context, cluster }: Host): Promise<BackupResult> {
-  return runBackup({ cluster: cluster.name, acceptCluster: false, onNewGeneration: 'refuse' }, context);
+async function backUp({ context, cluster }: Host): Promise<BackupResult> {
+  return (await runBackup({ caller: 'daemon', cluster: cluster.name, acceptCluster: false, onNewGeneration: 'refuse' }, context)).result;
 }
 
 /** Leaves enough local segments for a join, as a recorder does that has lost its leadership, and uploads them. */

@@ -6,12 +6,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
-import { backUpEachCluster } from '../../../src/backup/backup.ts';
+import { backUp } from '../../../src/backup/backup.ts';
 import { loadConfig } from '../../../src/config/load/load.ts';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import { hex } from '../../../src/etcd/ids.ts';
 import { ownKey } from '../../../src/etcd/kv/own-keys.ts';
-import { withStores } from '../../../src/store/stores.ts';
 import { assessSuccession } from '../../../src/backup/succession/assess.ts';
 import { findJoinRefusal } from '../../../src/backup/succession/contest.ts';
 import { readSuccession, writeSuccessions } from '../../../src/backup/succession/in-etcd.ts';
@@ -142,14 +141,15 @@ test.concurrent('old members that return are told to join, on both sides, and th
   expect(await shown()).toMatchObject({ id: both.json()['id'], clusterId: successor });
   const mixed = loadConfig({ flags: { endpoints, to: [store], stateDir: join(directory, 'state') }, env: {} }).config;
   const failing = (which: number, calls = 0) =>
-    withStores(mixed, mixed.clusters['default']!.backup.stores, silentLogger, (stores) =>
-      backUpEachCluster({ cluster: 'default', acceptCluster: false, onNewGeneration: 'refuse' }, stores, {
+    backUp(
+      { caller: 'daemon', cluster: 'default', acceptCluster: false, onNewGeneration: 'refuse' },
+      {
         ...context,
         config: mixed,
         progress({ message }) {
           if (message === 'preparing the snapshot' && ++calls === which) throw new Error(`failure ${which}`);
         },
-      }),
+      },
     );
   const { result } = await failing(1);
   expect(result.warnings.at(-1)?.message).toContain('failed: failure 1');

@@ -3,7 +3,7 @@
 import { chmodSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { runBackup } from '../../../src/backup/backup.ts';
+import { backUp } from '../../../src/backup/backup.ts';
 import type { ProgressEvent } from '../../../src/context.ts';
 import { upgrade } from '../../../src/doctor/checks/upgrade.ts';
 import { runDoctor } from '../../../src/doctor/run-checks.ts';
@@ -92,7 +92,7 @@ async function expectScheduledCheckUsesBackup(cluster: Cluster): Promise<void> {
   const access = accessOf(main);
   const probed = await probeCluster(access, { reads: true });
   const view = { ...probed, members: probed.members.map((member) => ({ ...member, status: { ...member.status!, version: '3.5.20' } })) };
-  const { id } = await runBackup({ cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' }, context());
+  const { id } = (await backUp({ caller: 'daemon', cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' }, context())).result;
   async function runScheduled(memory: DoctorState, stored = storedSource(main, context())): Promise<CheckReport> {
     const checkContext = { cluster: main, access, view, samples: new Map(), by: 'schedule', upgradeTo: undefined, probedAtMs: 0 } as const;
     const maintenance = () => Promise.reject(new Error('the check must not need database sizes'));

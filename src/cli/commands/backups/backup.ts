@@ -1,7 +1,7 @@
-import type { BackupResult } from '../../../backup/backup.ts';
+import type { BackupAndPruning, BackupResult } from '../../../backup/backup.ts';
 import type { PruneResult } from '../../../backup/cleanup/prune.ts';
 import { acceptingNoQuorum, exitCodeOfBackup, isSuccess, runShortcomingsOf } from '../../../backup/shortcomings.ts';
-import type { BackupAndPruning } from '../../../backup/without-daemon.ts';
+import type { BackupRequest } from '../../../backup/take/backup-run.ts';
 import { DEFAULT_FILE } from '../../../config/load/default-file.ts';
 import type { LoadedConfig } from '../../../config/load/load.ts';
 import type { ClusterConfig } from '../../../config/types.ts';
@@ -119,7 +119,8 @@ export const definition = defineCommand({
     };
     const accepts = invocation.options.acceptCluster === true;
     const loss = accepts ? await (await import('../../accept-generation.ts')).showLossOfFlag(invocation, cluster).catch(fail) : undefined;
-    const stored = await takeBackup(cluster.name, invocation).catch(fail);
+    const { backUp } = await import('../../../backup/backup.ts');
+    const stored = await backUp(requestOf(cluster, invocation), context).catch(fail);
     const taken = invocation.options.acceptNoQuorum === true ? { ...stored, result: acceptingNoQuorum(stored.result) } : stored;
     const { result, prune } = taken;
     const metricsError = await writeMetrics(taken);
@@ -150,18 +151,17 @@ async function selectCluster({ loaded, options, output }: BackupInvocation): Pro
   }
 }
 
-async function takeBackup(cluster: string, invocation: BackupInvocation): Promise<BackupAndPruning> {
-  const { options, context } = invocation;
-  const { backUpWithoutDaemon } = await import('../../../backup/without-daemon.ts');
-  const request = {
-    cluster,
+function requestOf({ name }: ClusterConfig, { options }: BackupInvocation): BackupRequest {
+  return {
+    caller: 'backup',
+    cluster: name,
     label: options.label,
+    prune: options.prune,
     acceptCluster: options.acceptCluster === true,
-    acceptLessProtection: options.acceptLessProtection === true,
+    acceptLessProtection: options.acceptLessProtection,
     onNewGeneration: 'refuse',
     manual: true,
-  } as const;
-  return backUpWithoutDaemon(request, { prune: options.prune === true }, context);
+  };
 }
 
 function backupCommandResult(
