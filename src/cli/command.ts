@@ -6,6 +6,7 @@ import type { LoadedConfig } from '../config/load/load.ts';
 import type { JobContext } from '../context.ts';
 import { usageError, WardenError } from '../errors.ts';
 import type { HeartbeatRound } from '../notify/heartbeat-round.ts';
+import type { EtcdInstance } from '../platform/instances/types.ts';
 import { parseDuration } from '../util/units.ts';
 import type { Output } from './output/terminal.ts';
 import type { Text } from './output/text.ts';
@@ -95,6 +96,8 @@ interface InvocationWith<Options> {
   readonly arguments: readonly string[];
   readonly options: Options;
   readonly loaded: LoadedConfig;
+  /** The etcd instances of this host, if the search for a connection has just listed them. */
+  readonly instances?: readonly EtcdInstance[] | undefined;
   /** Loads the configuration with its stores, for a command that works without them. Returns undefined if that fails. */
   readonly loadWithStores?: () => LoadedConfig | undefined;
   /** Set if the command covers several clusters. */

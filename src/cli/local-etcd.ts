@@ -4,6 +4,7 @@ import { probeEndpoints, probePort } from '../etcd/cluster/address-probes.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { findLocalConnection, tlsFlagsOf } from '../platform/instances/connection.ts';
 import { describeInstance, listInstances } from '../platform/instances/list.ts';
+import type { EtcdInstance } from '../platform/instances/types.ts';
 import { command } from '../util/quote.ts';
 import { abortAfter } from '../util/timeouts.ts';
 
@@ -12,6 +13,8 @@ export interface LocalEtcd {
   readonly found?: { readonly connection: NonNullable<LoadInput['local']>; readonly note: string };
   /** Why the default stays although this host has an etcd. It is shown if the command fails. */
   readonly obstacle?: string;
+  /** Set if the search has listed the etcd instances of this host. */
+  readonly instances?: readonly EtcdInstance[];
 }
 
 const PLAIN_TEXT_TIMEOUT_MS = 1_000;
@@ -28,7 +31,11 @@ export async function findLocalEtcd({ config }: LoadedConfig): Promise<LocalEtcd
     (await probeEndpoints(access, { signal, timeoutMs: PLAIN_TEXT_TIMEOUT_MS })).length > 0
   )
     return {};
-  const instances = await listInstances(signal).catch(() => []);
+  const instances = await listInstances(signal).catch(() => undefined);
+  return instances === undefined ? {} : { ...(await chooseConnection(instances, fallback)), instances };
+}
+
+async function chooseConnection(instances: readonly EtcdInstance[], fallback: string): Promise<LocalEtcd> {
   const [instance, ...more] = instances;
   if (instance === undefined) return {};
   if (more.length > 0) {

@@ -136,7 +136,7 @@ export async function buildMember(
       const { survivor, request: built } = prepared;
       if (source.kind === 'file' && source.identity !== undefined && built.source.identity !== source.identity)
         throw refused(`${source.path} has changed since the recovery started`, 'put that file back, or run `etcd-warden recover --undo`');
-      const performed = await performRestore(prepared, { stores: [], loss: journal.loss, isRecovery: true }, context);
+      const performed = await performRestore(prepared, { stores: [], isRecovery: true }, context);
       record = performed.built.record;
       leftOutKeys = performed.built.database.leftOutKeys ?? 0;
       patroniLines = patroniLinesOf(performed.built.database);

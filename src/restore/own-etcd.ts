@@ -31,7 +31,8 @@ import { DEFAULT_NAME, DEFAULT_PEER_URL, PLACEHOLDER } from './build/targets.ts'
 import { chooseBackup } from './choose-backup.ts';
 import type { RestoreInputs, RestoreOptions } from './prepare/types.ts';
 
-interface Request extends Pick<RestoreOptions, 'source' | 'dataDir' | 'directory'>, Pick<RestoreInputs, 'catalog' | 'access'> {
+interface Request
+  extends Pick<RestoreOptions, 'source' | 'dataDir' | 'directory'>, Pick<RestoreInputs, 'catalog' | 'access' | 'instances'> {
   /** No option named the endpoints. */
   readonly isAssumed: boolean;
   /** `--plan` was given. */
@@ -53,7 +54,8 @@ type Context = Pick<JobContext, 'signal' | 'now'>;
 export async function identifyOwnEtcd(request: Request, context: Context, root = '/'): Promise<Identified> {
   const { signal } = context;
   const { access, isAssumed } = request;
-  const all = await withDockerFacts(await listInstances(signal, root), namedDirectoriesOf(request)[0], signal, root);
+  const listed = request.instances ?? (await listInstances(signal, root));
+  const all = await withDockerFacts(listed, namedDirectoriesOf(request)[0], signal, root);
   const isOnlyUnit = all.length === 1 && all[0]?.platform === 'systemd';
   const ambiguous = isOnlyUnit ? [] : await select(all, (instance) => hasAmbiguousIdentity(instance, signal, root));
   if (ambiguous.length === 0) return { instances: all, access };

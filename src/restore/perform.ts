@@ -6,18 +6,15 @@ import { asError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { areLocal } from '../etcd/cluster/peer-urls.ts';
 import { displayKey } from '../inspect/display/text.ts';
-import type { LossAccount } from './loss/account/types.ts';
 import { command } from '../util/quote.ts';
 import type { Store } from '../store/types.ts';
 import { buildMembers, type BuiltMembers } from './build/build.ts';
 import { withFallbackHint } from './fallback-hint.ts';
 import type { PreparedRestore } from './prepare/prepare.ts';
-import type { BuildResult, NewCluster, OnSwap } from './build/types.ts';
+import type { BuildResult, NewCluster, Swap } from './build/types.ts';
 
 export interface PerformedRestore {
   readonly built: BuiltMembers;
-  /** What the operator has seen. Null if the directories have no data to replace. */
-  readonly loss: LossAccount | null;
   /** Names of the stores that have the restore record. */
   readonly announced: readonly string[];
   /** The source is a file or a data directory, so no store was opened for the restore record. */
@@ -27,22 +24,22 @@ export interface PerformedRestore {
   readonly unchangedWarnings: readonly string[];
 }
 
-interface PerformOptions extends Pick<PerformedRestore, 'loss'> {
+interface PerformOptions {
   readonly stores: readonly Store[];
   readonly isRecovery?: boolean;
-  readonly onSwap?: OnSwap;
+  readonly swap?: Swap;
 }
 
 /** @throws WardenError the first refusal, before anything is changed */
 export async function performRestore(
   prepared: PreparedRestore,
-  { stores, loss, isRecovery = false, onSwap }: PerformOptions,
+  { stores, isRecovery = false, swap }: PerformOptions,
   context: JobContext,
 ): Promise<PerformedRestore> {
   const [refusal] = prepared.refusals;
   if (refusal !== undefined) throw refusal;
   // A failed build rolls back its directories, so only the hint about other backups is added here.
-  const built = await buildMembers(prepared.request, context, onSwap).catch((error: unknown) => {
+  const built = await buildMembers(prepared.request, context, swap).catch((error: unknown) => {
     throw withFallbackHint(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);
   });
   const { announced, warnings } = await announce(built, stores, context);
@@ -53,7 +50,6 @@ export async function performRestore(
   const wasLocal = prepared.summary?.members.every(({ peerUrls }) => areLocal(peerUrls)) === true;
   return {
     built,
-    loss,
     announced,
     warnings: [...buildWarnings(built, source.name), ...built.warnings, ...warnings, ...peerUrlWarnings],
     isUnrecorded,

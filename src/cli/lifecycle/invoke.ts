@@ -45,6 +45,7 @@ function invocationOf(request: CommandRequest, config: CommandConfig, reporter: 
     arguments: request.args,
     options: config.options,
     loaded: config.loaded,
+    instances: config.local.instances,
     loadWithStores: config.loadWithStores,
     heartbeats: config.heartbeats,
     output: reporter.commandOutput(),

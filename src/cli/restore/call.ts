@@ -20,89 +20,66 @@ export interface RestoreCall {
   /** Set if the plan is for a StatefulSet. */
   readonly pods: GivenStatefulSet | undefined;
   /** Why the stores could not be listed. Set only if they are optional. */
-  readonly listingError?: WardenError;
+  readonly listingError?: WardenError | undefined;
 }
 
-export interface RestoreRequest extends Pick<RestoreCall, 'invocation' | 'pods'> {
+interface CallOptions extends Pick<RestoreCall, 'invocation' | 'pods'> {
   /** The work can do without the stores, because a member may still have the data. */
   readonly areStoresOptional?: boolean;
 }
 
 type Work = (call: RestoreCall, options: RestoreOptions) => Promise<CommandResult>;
+type Backups = Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores' | 'guardLatest' | 'withBackups'>;
 
 const NO_BACKUPS = { stores: [], catalog: undefined };
 
-export function withRestoreCall(request: RestoreRequest, work: Work): Promise<CommandResult> {
-  const { fromDataDir, onto } = request.invocation.options;
-  const isFile = snapshotFileOf(request.invocation) !== undefined;
+/** Does not wait for an unresponsive store if others respond. Where signatures are required, an unsigned backup needs --accept-unsigned. */
+const LISTING = { quick: true, signed: true, reusesListing: true, onNewerName: 'caller' } as const;
+
+export async function withRestoreCall({ invocation, pods, areStoresOptional }: CallOptions, work: Work): Promise<CommandResult> {
+  async function workWith(settings: ClusterConfig | undefined, backups: Backups, listingError?: WardenError): Promise<CommandResult> {
+    const identities = await loadIdentities(settings);
+    const options = parseRestoreOptions(invocation, settings, invocation.context.config.stateDir);
+    const etcd = await findOwnEtcd(invocation, options, { catalog: backups.catalog, access: settings && accessOf(settings) });
+    const inputs = { ...backups, ...etcd, identities, rerun: rerunWithSource(invocation) };
+    return work({ invocation, settings, inputs, pods, listingError }, options);
+  }
+
+  const { fromDataDir, onto } = invocation.options;
+  const isFile = snapshotFileOf(invocation) !== undefined;
   const isMemberDataOnly = fromDataDir !== undefined && onto === undefined;
-  return isFile || isMemberDataOnly ? runWithoutStores(request, work) : runWithStores(request, work);
-}
+  // The stores are opened later, and only if a member's database turns out to be damaged.
+  if (isFile || isMemberDataOnly)
+    return workWith(settingsForFile(invocation.loaded), { ...NO_BACKUPS, withBackups: backupsOnDemand(invocation) });
 
-/** The stores are opened later, and only if a member's database turns out to be damaged. */
-async function runWithoutStores({ invocation, pods }: RestoreRequest, work: Work): Promise<CommandResult> {
-  const settings = settingsForFile(invocation.loaded);
-  const inputs = await loadInputs(invocation, settings, NO_BACKUPS);
-  return run({ invocation, settings, inputs: { ...inputs, withBackups: backupsOnDemand(invocation) }, pods }, work);
-}
-
-async function runWithStores({ invocation, pods, areStoresOptional }: RestoreRequest, work: Work): Promise<CommandResult> {
   let isListed = false;
   try {
     return await withCatalog(
       invocation,
-      async (backupSource) => {
+      async (listed) => {
         isListed = true;
-        const { stores, settings, catalog } = backupSource;
+        const { stores, settings, catalog } = listed;
         storesNamed(invocation, stores); // rejects an unknown --store
-        return withChangeStores(invocation, backupSource, async (changeStores) => {
-          const guardLatest = await latestGuardFor(invocation, backupSource);
-          const inputs = await loadInputs(invocation, settings, { stores, catalog, changeStores, guardLatest });
-          return run({ invocation, settings, inputs, pods }, work);
-        });
+        return withChangeStores(invocation, listed, async (changeStores) =>
+          workWith(settings, { stores, catalog, changeStores, guardLatest: await latestGuardFor(invocation, listed) }),
+        );
       },
-      // Do not wait for an unresponsive store if others respond. Where signatures are required, an unsigned backup needs --accept-unsigned.
-      { quick: true, signed: true, reusesListing: true, onNewerName: 'caller' },
+      LISTING,
     );
   } catch (error) {
     const isListingError = !isListed && error instanceof WardenError && error.code !== 'interrupted';
     if (!isListingError || areStoresOptional !== true) throw error;
-    const settings = settingsForFile(invocation.loaded);
-    const inputs = await loadInputs(invocation, settings, NO_BACKUPS);
-    return run({ invocation, settings, inputs, pods, listingError: error }, work);
+    return workWith(settingsForFile(invocation.loaded), NO_BACKUPS, error);
   }
 }
 
-async function loadInputs(
-  invocation: RestoreInvocation,
-  settings: ClusterConfig | undefined,
-  backups: Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores' | 'guardLatest'>,
-): Promise<RestoreInputs> {
-  return {
-    ...backups,
-    identities: await loadIdentities(settings),
-    access: settings && accessOf(settings),
-    isDetected: invocation.loaded.local !== undefined,
-    rerun: rerunWithSource(invocation),
-  };
-}
-
-async function run(call: RestoreCall, work: Work): Promise<CommandResult> {
-  const { invocation, settings } = call;
-  const options = parseRestoreOptions(invocation, settings, invocation.context.config.stateDir);
-  return work(await withOwnEtcd(call, options), options);
-}
-
-async function withOwnEtcd(call: RestoreCall, options: RestoreOptions): Promise<RestoreCall> {
-  const { invocation, inputs } = call;
-  const request = {
-    ...options,
-    catalog: inputs.catalog,
-    access: inputs.access,
-    isAssumed: !invocation.loaded.hasConnection,
-    printsPlan: invocation.options.plan === true,
-  };
-  return { ...call, inputs: { ...inputs, ...(await identifyOwnEtcd(request, invocation.context)) } };
+async function findOwnEtcd(
+  { loaded, options: { plan }, instances, context }: RestoreInvocation,
+  options: RestoreOptions,
+  known: Pick<RestoreInputs, 'catalog' | 'access'>,
+): Promise<Pick<RestoreInputs, 'instances' | 'access' | 'isDetected'>> {
+  const request = { ...options, ...known, instances, isAssumed: !loaded.hasConnection, printsPlan: plan === true };
+  return { ...(await identifyOwnEtcd(request, context)), isDetected: loaded.local !== undefined };
 }
 
 /** Checks the flags first, because the StatefulSet module needs the YAML package, which is slow to load. */

@@ -5,8 +5,8 @@ import { count, listText } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { command as shellCommand } from '../../restore/plan/step.ts';
-import type { PreviewOptions } from '../../restore/flows/preview.ts';
-import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
+import { type PreviewOptions, runPreview } from '../../restore/flows/preview.ts';
+import type { RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { NewerRestorePoint } from '../../restore/preview/newer-restore-points.ts';
 import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/preview.ts';
 import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects } from '../../restore/preview/compare.ts';
@@ -15,9 +15,12 @@ import { type Column, table } from '../output/table.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { givenFlags } from '../../suggest/given-flags.ts';
 import { narrow } from './plan-text.ts';
-import { durationOption, numberOption, type Invocation } from '../command.ts';
+import { type CommandResult, durationOption, numberOption, type Invocation } from '../command.ts';
 import { nullable } from '../../util/values.ts';
 import { loginsText } from '../output/loss.ts';
+import { printNote } from '../output/terminal.ts';
+import type { RestoreCall } from './call.ts';
+import { previewDisk } from './candidates-report.ts';
 
 /** `names` shows all groups with object names. `summary` shows the largest groups, for a plan. `brief` shows fewer, for one screen. */
 type Detail = 'names' | 'summary' | 'brief';
@@ -28,6 +31,17 @@ type Command = (args: readonly string[]) => string;
 /** The comparison in a plan has a shorter timeout, because the user is waiting for the steps. */
 const PREVIEW_TIMEOUT_MS = { names: 60_000, summary: 20_000 };
 const DEFAULT_NAME_LIMIT = 10;
+
+export async function printPreview({ invocation, settings, inputs, pods }: RestoreCall, given: RestoreOptions): Promise<CommandResult> {
+  const { context, output } = invocation;
+  const options = pods?.podRestoreFor(given).restoreOptions ?? given;
+  if ('member' in options.source)
+    return previewDisk({ dataDir: options.source.member.path, walDir: options.source.member.walDir }, context.signal);
+  const note = (text: string): void => printNote(output, text);
+  const preview = await runPreview(options, inputs, { ...previewOptionsOf('names', invocation, settings), note }, context);
+  const { json, ...result } = previewResult('names', invocation, preview, inputs);
+  return { ...result, json: { outcome: 'previewed', ...json } };
+}
 
 export function previewOptionsOf(
   detail: Exclude<Detail, 'brief'>,

@@ -71,20 +71,20 @@ function screenOf(situation: Situation, rollbacks: readonly Partial<Rollback>[] 
   const backup = { timeMs: Date.parse(input.source.time!), manifest: recorded };
   const finished = {
     prepared: { summary: input.source, request: { cluster: input.cluster, source: { name: PLANNED_ID, backup, proof: recorded } } },
-    performed: {
-      built: {
-        database: { ...revisions, keyCount: 1234, source: { compared: true } },
-        targets: [{ ...input.targets[0], ...old, stayed: [] }],
-      },
-      warnings: [],
-      unchangedWarnings: [],
+    inputs: { stores: [] },
+    context: { now: () => NOW },
+    built: {
+      database: { ...revisions, keyCount: 1234, source: { compared: true } },
+      targets: [{ ...input.targets[0], ...old, stayed: [] }],
     },
+    warnings: [],
+    unchangedWarnings: [],
     rollbacks: new Map([['m1', isInPlace ? rollbacks : []]]),
     remaining: remainingSteps(input, ['m1']),
-    runningOn: input.host.runningOn,
+    planInput: input,
     recover: isInPlace || situation.platform === 'plain' ? undefined : `etcd-warden recover ${PLANNED_ID}`,
   };
-  return render(restoredText(finished as unknown as FinishedRestore, [], NOW), SCREEN_COLUMNS);
+  return render(restoredText(finished as unknown as FinishedRestore), SCREEN_COLUMNS);
 }
 
 const SITUATIONS = (['plain', 'systemd', 'docker', 'kubeadm'] as const).flatMap((platform) =>

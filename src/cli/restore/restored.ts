@@ -15,7 +15,6 @@ import { hasAuthentication } from '../../restore/prepare/old-tokens.ts';
 import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
 import type { Rollback } from '../../restore/rollback.ts';
 import { type Command, lineOf } from '../../step.ts';
-import type { Store } from '../../store/types.ts';
 import { count } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { pick } from '../output/json.ts';
@@ -25,13 +24,13 @@ import { narrow } from './plan-text.ts';
 
 const UNRECORDED = 'if a store has backups of the old cluster, accept the new one once it runs: `etcd-warden accept-cluster`';
 
-export function restoredText(finished: FinishedRestore, stores: readonly Store[], now: Date): Text {
-  const { prepared, performed, remaining } = finished;
-  const { database, targets } = performed.built;
+export function restoredText(finished: FinishedRestore): Text {
+  const { prepared, built, remaining, context } = finished;
+  const { database, targets } = built;
   const { droppedAlarms, orphanedLeases, leftOutKeys = 0 } = database;
-  const warnings = performed.warnings.filter((warning) => !performed.unchangedWarnings.includes(warning));
+  const warnings = finished.warnings.filter((warning) => !finished.unchangedWarnings.includes(warning));
   const details = [
-    dataText(database, prepared, now),
+    dataText(database, prepared, context.now()),
     leftOutKeys > 0 && `left out ${count(leftOutKeys, 'key')}`,
     patroniLinesOf(database),
     hasUncheckedValues(prepared.survivor?.valueCheck) && 'SOME VALUES CANNOT BE CHECKED: the note above lists their keys',
@@ -40,11 +39,11 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
       `${count(orphanedLeases, 'key')} had a lease that has ended since, and will expire ${ENDED_LEASE_TTL} s after the start`,
     loginLines(finished.logins),
     targets.map(oldDataText),
-    performed.isUnrecorded && UNRECORDED,
+    finished.isUnrecorded && UNRECORDED,
     rollbackText(finished),
   ];
   return [
-    headlineText(finished, stores),
+    headlineText(finished),
     indented(details, 2),
     labelled('warning', [...warnings, ...remaining.warnings]),
     '',
@@ -54,7 +53,7 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
 
 type BuiltTarget = BuildResult['targets'][number];
 
-function headlineText({ prepared: { request }, performed: { built } }: FinishedRestore, stores: readonly Store[]): Text {
+function headlineText({ prepared: { request }, built, inputs: { stores } }: FinishedRestore): Text {
   const { source, cluster } = request;
   // Show the location, because the store of --from PATH is named `local`, and a configured store can have the same name.
   const location = stores.length > 1 ? stores.find(({ name }) => name === built.database.source.store)?.location : undefined;
@@ -82,7 +81,8 @@ function oldDataText({ kept, stayed }: BuiltTarget): Text {
   return [kept.map((path) => `old data: ${path}`), stayed.length > 0 && `left in place: ${stayed.join(', ')}`];
 }
 
-function nextStepsText({ prepared, remaining: { brief }, notReplaced, runningOn, recover }: FinishedRestore): Text {
+function nextStepsText({ prepared, remaining: { brief }, notReplaced, planInput, recover }: FinishedRestore): Text {
+  const { runningOn } = planInput.host;
   const state = runningOn === undefined ? 'etcd is not started yet' : `etcd STILL RUNS ON THE OLD DATA in ${runningOn}`;
   if (brief === undefined)
     return `${state}. Keep clients away until \`restore --check\` succeeds. The StatefulSet plan has the next steps.`;
@@ -126,8 +126,8 @@ function rollbackJson([newest, ...earlier]: readonly Rollback[] = []): Record<st
   return { rollback: newest === undefined ? [] : [newest.command], earlierRollbacks: earlier.map(({ command }) => command) };
 }
 
-export function restoredJson({ prepared, performed, logins, remaining, notReplaced, rollbacks }: FinishedRestore): Record<string, unknown> {
-  const { built, announced, warnings, loss } = performed;
+export function restoredJson(finished: FinishedRestore): Record<string, unknown> {
+  const { prepared, built, announced, warnings, loss, logins, remaining, notReplaced, rollbacks } = finished;
   const { database, targets, builder, record } = built;
   const { source, cluster, minor } = prepared.request;
   return {
@@ -156,7 +156,7 @@ export function restoredJson({ prepared, performed, logins, remaining, notReplac
     waitingKeys: database.waitingKeys?.map((key) => displayKey(key)) ?? [],
     targets: targets.map((target) => ({ ...target, walDir: target.walDir ?? null, ...rollbackJson(rollbacks.get(target.member)) })),
     announced,
-    notes: performed.isUnrecorded ? [...prepared.notes, UNRECORDED] : prepared.notes,
+    notes: finished.isUnrecorded ? [...prepared.notes, UNRECORDED] : prepared.notes,
     warnings: notReplaced === undefined ? warnings : [...warnings, `${notReplaced.reason}. To replace it, run \`${notReplaced.command}\``],
     steps: remaining.steps,
   };

@@ -1,5 +1,5 @@
 /** Reads systemd units from their files, which also works when systemd does not run, as on a host under repair. */
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { readlink } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename, join } from 'node:path';
@@ -50,7 +50,9 @@ const UNIT_DIRECTORIES = [
 export async function listCandidateUnits(root: string, word = 'etcd'): Promise<string[]> {
   const found = new Set<string>();
   const instances = new Set<string>();
-  for (const directory of UNIT_DIRECTORIES.map((path) => join(root, path)))
+  // On most hosts, /lib is a link to /usr/lib.
+  const directories = new Set(UNIT_DIRECTORIES.flatMap((path) => orUndefined(() => realpathSync.native(join(root, path))) ?? []));
+  for (const directory of directories)
     for (const entry of listSync(directory)) {
       const path = join(directory, entry);
       const inside = /\.(?:d|wants|requires)$/.test(entry) ? listSync(path) : [];

@@ -18,7 +18,7 @@ import { checkLocations, checkUnchanged } from './directory/check.ts';
 import { findLeftovers, openStaging, removeLeftovers, type Staging, syncStaging, writeLogs } from './directory/staging.ts';
 import { findOwnerWarnings, findVolumeWarnings, resolveLocation, type TargetLocation } from './directory/location.ts';
 import { finishStaging, publish, type Published } from './directory/publish.ts';
-import type { BuildRequest, BuildResult, BuiltDatabase, OnSwap, RestoreContext } from './types.ts';
+import type { BuildRequest, BuildResult, BuiltDatabase, RestoreContext, Swap } from './types.ts';
 
 export interface BuiltMembers extends BuildResult {
   /** The directories of the targets, as they were before. */
@@ -29,7 +29,11 @@ export interface BuiltMembers extends BuildResult {
  * On failure, rolls back all directories and removes the new files.
  * @throws WardenError `usage` for an unknown member; `refused` and `disk-full` before anything is written
  */
-export async function buildMembers(request: BuildRequest, context: RestoreContext, onSwap?: OnSwap): Promise<BuiltMembers> {
+export async function buildMembers(
+  request: BuildRequest,
+  context: RestoreContext,
+  swap: Swap = { state: 'not-started' },
+): Promise<BuiltMembers> {
   const { cluster, minor } = request;
   const { signal, logger } = context;
   requireMembers(request);
@@ -53,9 +57,9 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
 
     signal.throwIfAborted();
     await checkUnchanged(locations, signal);
-    onSwap?.('started');
+    swap.state = 'started';
     const published = await publishAll(stagings, encodeRestoreRecord(record), context);
-    onSwap?.('finished');
+    swap.state = 'finished';
     crashPoint('restore-published');
     return { database, builder, record, targets: published.map(builtTargetOf), locations, warnings: warnings.flat() };
   } catch (error) {

@@ -188,5 +188,6 @@ export interface BuildResult {
 export type RestoreContext = Pick<JobContext, 'logger' | 'signal' | 'progress' | 'now'>;
 
 /** How far a restore has got with moving its directories into place. */
-export type SwapState = 'not-started' | 'started' | 'finished';
-export type OnSwap = (state: SwapState) => void;
+export interface Swap {
+  state: 'not-started' | 'started' | 'finished';
+}

@@ -6,10 +6,17 @@ import { type DetectedPlatform, setupFor } from '../../platform/platform.ts';
 import type { UsedSettings } from '../../platform/settings.ts';
 import { CONTROL_PLANE, heldPathOf, manifestPathOf } from '../../platform/static-pods.ts';
 import type { HostState, InputAfterRestore, PlanInput } from '../plan/types.ts';
-import type { PreparedRestore } from '../prepare/prepare.ts';
+import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';
 
-export async function withHostState(input: PlanInput, prepared: PreparedRestore, signal: AbortSignal): Promise<InputAfterRestore> {
-  return { ...input, host: await readHostState(prepared, signal), copiedManifests: await findOwnCopiedManifests(input) };
+type Instances = RestoreInputs['instances'];
+
+export async function withHostState(
+  input: PlanInput,
+  prepared: PreparedRestore,
+  instances: Instances,
+  signal: AbortSignal,
+): Promise<InputAfterRestore> {
+  return { ...input, host: await readHostState(prepared, instances, signal), copiedManifests: await findOwnCopiedManifests(input) };
 }
 
 /** Considers only the static pods that belong to the restored cluster. */
@@ -19,7 +26,11 @@ export function findOwnCopiedManifests({ platform, units = [], apiServer }: Plan
 
 type ManifestLocation = 'in-place' | 'held' | 'missing';
 
-async function readHostState({ request, platform, everyTarget, summary }: PreparedRestore, signal: AbortSignal): Promise<HostState> {
+async function readHostState(
+  { request, platform, everyTarget, summary }: PreparedRestore,
+  instances: Instances,
+  signal: AbortSignal,
+): Promise<HostState> {
   const restored = everyTarget.filter(({ member }) => request.targets.some((target) => target.member === member));
   // A restore into the directory of a running etcd is refused, so only another directory can be in use.
   const running = restored.find(({ member, movedFrom }) => movedFrom !== undefined && setupFor(platform, member).isRunning === true);
@@ -33,18 +44,19 @@ async function readHostState({ request, platform, everyTarget, summary }: Prepar
     startedPods: pods.filter(({ location }) => location === 'in-place').map(({ pod }) => pod),
     knownPods: pods.filter(({ location }) => location !== 'missing').map(({ pod }) => pod),
     oldVoters: summary?.members.filter(({ isLearner }) => !isLearner).length ?? 0,
-    nextSettings: await readNextSettings(platform, members, signal),
+    nextSettings: await readNextSettings(platform, members, instances, signal),
   };
 }
 
 async function readNextSettings(
   platform: DetectedPlatform,
   members: readonly string[],
+  listed: Instances,
   signal: AbortSignal,
 ): Promise<NonNullable<HostState['nextSettings']>> {
   const { local = [] } = platform;
   if (!local.some(({ unit }) => unit !== undefined)) return {};
-  const instances = await listInstances(signal);
+  const instances = listed ?? (await listInstances(signal));
   const settingsOf = (member: string): UsedSettings | undefined => {
     // Under any name, a single member takes the place of this host's only etcd.
     const isSuccessor = members.length === 1 && local.length === 1;

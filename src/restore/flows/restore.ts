@@ -1,7 +1,8 @@
-/** Builds the data directories of the members on this host. */
+/** The phases of a restore, in order. It builds the data directories of the members on this host. */
+import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import type { OnSwap } from '../build/types.ts';
-import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
+import type { Swap } from '../build/types.ts';
+import type { SearchOptions } from '../candidates/choose.ts';
 import type { LoginChanges } from '../logins/changes.ts';
 import type { LossAccount } from '../loss/account/types.ts';
 import { findRestoreSaveWarnings } from '../loss/save-command.ts';
@@ -9,8 +10,8 @@ import { type PerformedRestore, performRestore } from '../perform.ts';
 import { lostTlsWarnings } from '../plan/members.ts';
 import { omittedMemberWarnings } from '../plan/old-members.ts';
 import { type RemainingSteps, remainingSteps } from '../plan/remaining.ts';
+import type { InputAfterRestore } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
-import { findLeftOutNotes, v2WarningsOf } from './preview.ts';
 import { findRollbacks, type Rollback } from '../rollback.ts';
 import { withHostState } from './host-state.ts';
 import { checkRestoreLogins } from './logins.ts';
@@ -23,10 +24,31 @@ import {
   recoverCommandOf,
   refuseForeignData,
 } from './old-data.ts';
-import { planInputOf } from './plan-input.ts';
-import type { PlanOptions } from './plan.ts';
+import { type PlanFlags, planInputOf } from './plan-input.ts';
+import { findLeftOutNotes, v2WarningsOf } from './preview.ts';
 import { quotaWarningsOf, withRoomBelowQuota } from './quota.ts';
 import { endUnfinishedRecoveries, refuseUnfinishedRecovery } from './recoveries.ts';
+
+export interface RestoreRequest {
+  readonly options: RestoreOptions;
+  readonly inputs: RestoreInputs;
+  readonly settings: ClusterConfig | undefined;
+  readonly flags: PlanFlags;
+  readonly search: SearchOptions;
+  readonly operator: Operator;
+  /** The caller reads it after an interruption. */
+  readonly swap: Swap;
+}
+
+/** What a restore shows and asks before it changes anything. */
+export interface Operator {
+  readonly isPrompted: boolean;
+  note(text: string): void;
+  warn(text: string): void;
+  showLoss(loss: LossAccount, newer: NewerData | undefined): void;
+  /** Throws to refuse. */
+  confirm(old: OldData, source: string): Promise<void>;
+}
 
 /** A data directory that is newer than the requested backup. It is kept, but the cluster would be rolled back. */
 interface NewerData {
@@ -34,129 +56,128 @@ interface NewerData {
   readonly why: string;
 }
 
-export interface RunOptions extends Pick<PlanOptions, 'flags' | 'findWarnings'> {
-  readonly search: SearchOptions;
-  note(text: string): void;
-  warn(text: string): void;
-  /** Called before existing data is moved aside. */
-  showLoss(loss: LossAccount, newer: NewerData | undefined): void;
-  /** Called after `showLoss`. Throws to refuse. */
-  confirm(old: OldData, source: string): Promise<void>;
-  readonly isPrompted: boolean;
-  readonly onSwap: OnSwap;
+/** The phases before the build fill it. */
+interface RestoreRun extends RestoreRequest {
+  readonly context: JobContext;
+  readonly prepared: PreparedRestore;
+  readonly old: OldData;
+  readonly planInput: InputAfterRestore;
+  logins: LoginChanges | undefined;
+  /** What the operator has seen. Null if the directories have no data to replace. */
+  loss: LossAccount | null;
 }
 
-export interface FinishedRestore {
-  /** Its source is closed. */
-  readonly prepared: PreparedRestore;
-  readonly performed: PerformedRestore;
-  readonly logins: LoginChanges | undefined;
+/** The run after its build. The source is closed. */
+export interface FinishedRestore extends RestoreRun, PerformedRestore {
   readonly remaining: RemainingSteps;
   /** The ways back of each restored member. */
   readonly rollbacks: ReadonlyMap<string, readonly Rollback[]>;
   readonly notReplaced: NotReplaced | undefined;
-  /** The data directory of an etcd that still runs, and that the restored member replaces. */
-  readonly runningOn: string | undefined;
   /** Set if etcd is still set up for its old directory: the command that does everything in place of the steps. */
   readonly recover: string | undefined;
 }
 
 /** @throws WardenError the first refusal, before anything is changed */
-export async function runRestore(
-  options: RestoreOptions,
-  inputs: RestoreInputs,
-  run: RunOptions,
-  context: JobContext,
-): Promise<FinishedRestore> {
+export async function runRestore(request: RestoreRequest, context: JobContext): Promise<FinishedRestore> {
+  const { options, inputs, swap } = request;
   const prepared = await prepareRestore(options, inputs, context);
   try {
-    if (prepared.doubt !== undefined) throw prepared.doubt;
-    await refuseUnfinishedRecovery(prepared, options.purpose);
-    const { source } = prepared.request;
-    const old = await inspectOldData(prepared, inputs, context.signal);
-    const warnings = await run.findWarnings(source.backup);
-    const detected = planInputOf(options, prepared, inputs, run.flags, context);
-    // This comes first, so that nobody stops etcd for a restore that would not replace its data.
-    const notReplacing = await findReplaceRefusal(options, prepared, old, detected);
-    const { changes: logins, refusal: noAuth } = await checkRestoreLogins(options, prepared, old.paths, inputs, context);
-    const refusals = [notReplacing, noAuth, ...prepared.refusals].filter((refusal) => refusal !== undefined);
-    throwFirstRefusal(refusals, run);
-    for (const text of [...prepared.notes, ...warnings]) run.note(text);
-
-    const canCancel = run.isPrompted && old.paths.length > 0;
-    const leftOutNotes = canCancel ? await findLeftOutNotes(options, prepared, inputs, context) : [];
-    const dataWarnings = [...prepared.warnings, ...v2WarningsOf(prepared), ...prepared.leases.warnings];
-    const planInput = await withHostState(detected, prepared, context.signal);
-
-    // Before existing data is moved aside, show which writes that gives up, and prompt.
-    let loss: LossAccount | null = null;
-    if (old.paths.length > 0) {
-      const { readRestoreLoss } = await import('../loss/restore.ts');
-      loss = await readRestoreLoss({ source: options.source, prepared, replaced: old.paths, logins }, inputs, context);
-      const newer = await findNewerData(options, inputs, run.search, context);
-      run.showLoss(loss, newer);
-      refuseForeignData(old.doubts, { isNamed: options.dataDir !== undefined, isPrompted: run.isPrompted });
-      // The result has these warnings too, but only now can the operator still cancel.
-      if (run.isPrompted) for (const text of [...quotaWarningsOf(options, prepared), ...dataWarnings, ...leftOutNotes]) run.warn(text);
-      await run.confirm(old, source.name);
-    }
-
+    const run = await openRun(request, prepared, context);
+    await requireNoRefusal(run);
+    await showNotes(run);
+    if (run.old.paths.length > 0) await confirmLoss(run);
     const withRoom = await withRoomBelowQuota(options, prepared);
-    const done = await performRestore(withRoom, { stores: inputs.stores, loss, onSwap: run.onSwap }, context);
-    const ended = await endUnfinishedRecoveries(prepared);
-    const toSave = await findRestoreSaveWarnings(old.paths, loss);
-    const notReplaced = await findNotReplaced(options, prepared, old, planInput);
-    const quotaWarnings = quotaWarningsOf(options, prepared, done.built.database);
-    const performed = {
-      ...done,
-      warnings: [
-        ...quotaWarnings,
-        ...old.warnings,
-        ...done.warnings,
-        ...ended,
-        ...toSave,
-        ...dataWarnings,
-        ...lostTlsWarnings(planInput),
-        ...omittedMemberWarnings(planInput),
-      ],
-    };
-    const members = done.built.targets.map(({ member }) => member);
-    return {
-      prepared,
-      performed,
-      logins,
-      remaining: remainingSteps(planInput, members),
-      rollbacks: await findAllRollbacks(done, context.now()),
-      notReplaced,
-      runningOn: planInput.host.runningOn,
-      recover: recoverCommandOf(options, prepared, planInput),
-    };
+    const performed = await performRestore(withRoom, { stores: inputs.stores, swap }, context);
+    return await finishRun(run, performed);
   } finally {
     await prepared.close();
   }
 }
 
-async function findAllRollbacks({ built }: PerformedRestore, now: Date): Promise<FinishedRestore['rollbacks']> {
-  const kept = built.targets.flatMap((target) => target.kept);
-  const rollbacks = new Map<string, Rollback[]>();
-  for (const location of built.locations) rollbacks.set(location.target.member, await findRollbacks(location, kept, now));
-  return rollbacks;
+/** Finds the data that the restore replaces, and what still runs on this host. */
+async function openRun(request: RestoreRequest, prepared: PreparedRestore, context: JobContext): Promise<RestoreRun> {
+  const { options, inputs, flags } = request;
+  if (prepared.doubt !== undefined) throw prepared.doubt;
+  await refuseUnfinishedRecovery(prepared, options.purpose);
+  const old = await inspectOldData(prepared, inputs, context.signal);
+  const detected = planInputOf(options, prepared, inputs, flags, context);
+  const planInput = await withHostState(detected, prepared, inputs.instances, context.signal);
+  return { ...request, context, prepared, old, planInput, logins: undefined, loss: null };
 }
 
-/** The other refusals become notes, so that the operator can fix all problems at once. */
-function throwFirstRefusal(refusals: PreparedRestore['refusals'], run: RunOptions): void {
-  const [first, ...others] = refusals;
-  for (const { message } of others) run.note(`this restore is also refused because of another problem: ${message}`);
+/** Throws the first refusal. The others become notes, so that the operator can fix all problems at once. */
+async function requireNoRefusal(run: RestoreRun): Promise<void> {
+  const { options, inputs, operator, prepared, old, planInput, context } = run;
+  // This comes first, so that nobody stops etcd for a restore that would not replace its data.
+  const notReplacing = await findReplaceRefusal(options, prepared, old, planInput);
+  const logins = await checkRestoreLogins(options, prepared, old.paths, inputs, context);
+  run.logins = logins.changes;
+  const [first, ...others] = [notReplacing, logins.refusal, ...prepared.refusals].filter((refusal) => refusal !== undefined);
+  for (const { message } of others) operator.note(`this restore is also refused because of another problem: ${message}`);
   if (first !== undefined) throw first;
 }
 
-async function findNewerData(
-  options: RestoreOptions,
-  inputs: RestoreInputs,
-  search: SearchOptions,
-  context: JobContext,
-): Promise<NewerData | undefined> {
+async function showNotes({ prepared, settings, operator, context }: RestoreRun): Promise<void> {
+  for (const text of prepared.notes) operator.note(text);
+  const { backup } = prepared.request.source;
+  if (backup?.manifest.kubernetes?.keys === undefined) return;
+  const { describeLackingKeys } = await import('../../backup/inventory/kept-keys.ts');
+  for (const text of await describeLackingKeys(backup, settings, context.signal)) operator.note(text);
+}
+
+/** Before existing data is moved aside, shows which writes that gives up, and prompts. */
+async function confirmLoss(run: RestoreRun): Promise<void> {
+  const { options, inputs, operator, prepared, old, logins, context } = run;
+  const { isPrompted } = operator;
+  const leftOutNotes = isPrompted ? await findLeftOutNotes(options, prepared, inputs, context) : [];
+  const { readRestoreLoss } = await import('../loss/restore.ts');
+  run.loss = await readRestoreLoss({ source: options.source, prepared, replaced: old.paths, logins }, inputs, context);
+  operator.showLoss(run.loss, await findNewerData(run));
+  refuseForeignData(old.doubts, { isNamed: options.dataDir !== undefined, isPrompted });
+  // The result has these warnings too, but only now can the operator still cancel.
+  const warnings = isPrompted ? [...quotaWarningsOf(options, prepared), ...dataWarningsOf(prepared), ...leftOutNotes] : [];
+  for (const text of warnings) operator.warn(text);
+  await operator.confirm(old, prepared.request.source.name);
+}
+
+async function findNewerData({ options, inputs, search, context }: RestoreRun): Promise<NewerData | undefined> {
+  const { asksForNewest, rankData } = await import('../candidates/choose.ts');
   if (!asksForNewest(options)) return undefined;
   const ranked = await rankData(options, { ...inputs, access: undefined }, search, context);
   return ranked?.best?.kind === 'disk' ? { dataDir: ranked.best.place, why: ranked.why } : undefined;
+}
+
+function dataWarningsOf(prepared: PreparedRestore): string[] {
+  return [...prepared.warnings, ...v2WarningsOf(prepared), ...prepared.leases.warnings];
+}
+
+/** Ends the recoveries that the new data has overtaken. Finds the warnings, the steps that remain, and the ways back. */
+async function finishRun(run: RestoreRun, performed: PerformedRestore): Promise<FinishedRestore> {
+  const { options, prepared, old, planInput, loss, context } = run;
+  const { database, targets, locations } = performed.built;
+  const endedRecoveries = await endUnfinishedRecoveries(prepared);
+  const warnings = [
+    ...quotaWarningsOf(options, prepared, database),
+    ...old.warnings,
+    ...performed.warnings,
+    ...endedRecoveries,
+    ...(await findRestoreSaveWarnings(old.paths, loss)),
+    ...dataWarningsOf(prepared),
+    ...lostTlsWarnings(planInput),
+    ...omittedMemberWarnings(planInput),
+  ];
+
+  const kept = targets.flatMap((target) => target.kept);
+  const rollbacks = new Map<string, Rollback[]>();
+  for (const location of locations) rollbacks.set(location.target.member, await findRollbacks(location, kept, context.now()));
+  const members = targets.map(({ member }) => member);
+  return {
+    ...run,
+    ...performed,
+    warnings,
+    rollbacks,
+    remaining: remainingSteps(planInput, members),
+    notReplaced: await findNotReplaced(options, prepared, old, planInput),
+    recover: recoverCommandOf(options, prepared, planInput),
+  };
 }
