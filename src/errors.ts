@@ -123,6 +123,11 @@ export class WardenError extends Error {
   }
 }
 
+/** Whether the error shows that the data is damaged, rather than that it could not be accessed. */
+export function provesDamage(code: ErrorCode): boolean {
+  return ERRORS[code].exit === ERRORS['verification-failed'].exit || code === 'object-missing';
+}
+
 /** Creates the error for an invalid command line or configuration. */
 export function usageError(message: string, hint?: string): WardenError {
   return new WardenError('usage', message, { hint });

@@ -1,7 +1,6 @@
 /** Suggests which backups to try when a backup is damaged. */
 import type { Backup } from '../catalog/types.ts';
-import { WardenError } from '../errors.ts';
-import { provesDamage } from '../verify/verify.ts';
+import { provesDamage, WardenError } from '../errors.ts';
 import { ChangesError } from './changes/recovery-point.ts';
 import type { Substitute } from './changes/recovery-point-choice.ts';
 import { olderBackupsHint } from './choose-backup.ts';

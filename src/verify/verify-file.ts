@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { openBolt } from '../boltdb/bolt.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
-import { asError, errorDetails, type ErrorCode } from '../errors.ts';
+import { asError, type ErrorCode, errorDetails, provesDamage } from '../errors.ts';
 import { openSnapshotFile } from '../inspect/snapshot-file.ts';
 import { inspectScratch } from '../inspect/scratch.ts';
 import { readAuth } from '../mvcc/auth.ts';
@@ -15,7 +15,6 @@ import { databaseOf, readSnapshot } from './read-snapshot.ts';
 import type { VerifyLevel } from './reread.ts';
 import { scratchDirectory } from '../config/scratch-directory.ts';
 import type { JobContext } from '../context.ts';
-import { provesDamage } from './verify.ts';
 
 export interface VerifiedFile {
   readonly file: string;

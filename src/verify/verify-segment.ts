@@ -6,10 +6,9 @@ import { readCopyBlocks, type SegmentCopy } from '../changes/segments/read-segme
 import { damageMarkKey, type Segment } from '../changes/segments/segments.ts';
 import { readSignedDigest } from '../changes/segments/signature.ts';
 import type { JobContext } from '../context.ts';
-import { asError, type ErrorDetails, errorDetails } from '../errors.ts';
+import { asError, type ErrorDetails, errorDetails, provesDamage } from '../errors.ts';
 import type { Store } from '../store/types.ts';
 import { toolName } from '../version.ts';
-import { provesDamage } from './verify.ts';
 
 export interface SegmentKeys {
   /** Without identities, only the stored bytes of an encrypted segment are checked. */

@@ -5,7 +5,7 @@ import { wasRemoved } from '../catalog/removal/remove.ts';
 import { factContext } from '../catalog/signing.ts';
 import type { Backup } from '../catalog/types.ts';
 import type { JobContext } from '../context.ts';
-import { asError, errorDetails, ERRORS, WardenError, type ErrorCode } from '../errors.ts';
+import { asError, errorDetails, provesDamage, WardenError, type ErrorCode } from '../errors.ts';
 import type { Store } from '../store/types.ts';
 import { checkStoredFiles, type FilesCheck } from './stored-files.ts';
 import { ContentDamagedError, reread, type RereadResult, type VerifyLevel } from './reread.ts';
@@ -98,11 +98,6 @@ async function readAsFarAsPossible(
     const message = `only the stored bytes were checked: ${error.message}`;
     return { level: 'stored', downgrade: new WardenError('key-missing', message, { hint: error.hint, cause: error }) };
   }
-}
-
-/** Whether the error shows that the data is damaged, rather than that it could not be accessed. */
-export function provesDamage(code: ErrorCode): boolean {
-  return ERRORS[code].exit === ERRORS['verification-failed'].exit || code === 'object-missing';
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -14,25 +14,31 @@ import { EXECUTABLE_FLAGS, SNAPSHOT_FLAGS, snapshotScriptOf } from './snapshot.t
 
 /** Nothing listens on port 1 of this host. */
 const CLUSTER = ['--endpoints', 'http://127.0.0.1:1'];
+const PEER = ['--initial-advertise-peer-urls', 'http://127.0.0.1:1'];
 const DATABASE = join(ROOT, 'test/fixtures/release-0.1.0/etcd/member/snap/db');
 const EMPTY_LISTING = '<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>';
 
 /** This exit code must match record.cjs. */
 const CACHE_REJECTED_EXIT_CODE = 113;
 
-/** These are the commands that users and scripts wait for. */
-function commandsOf(s3Endpoint: string): string[][] {
-  return [
-    ['backup', ...CLUSTER, '--to', 'store'],
-    // The store is still empty: with a backup, a restore would probe the etcd of this host.
-    ['restore', 'latest', '--from', 'store', '--data-dir', 'member'],
-    ['import', DATABASE, '--to', 'store'],
-    ['status', ...CLUSTER, '--from', 'store'],
-    ['list', '--from', 'store'],
-    ['verify', 'latest', '--from', 'store'],
-    ['get', 'latest', '/shop/item1', '--from', 'store'],
-    ['list', '--from', 's3://bucket', '--s3-endpoint', s3Endpoint, '--s3-region', 'us-east-1'],
-  ];
+/** These are the commands that users and scripts wait for. Each runs before the next is requested. */
+function* commandsOf(home: string, s3Endpoint: string): Generator<string[]> {
+  yield ['backup', ...CLUSTER, '--to', 'store'];
+  // The store is still empty: with a backup and without addresses, a restore would probe the etcd of this host.
+  yield ['restore', 'latest', '--from', 'store', '--data-dir', 'member'];
+  yield ['import', DATABASE, '--to', 'store'];
+  yield ['status', ...CLUSTER, '--from', 'store'];
+  yield ['list', '--from', 'store'];
+  yield ['verify', 'latest', '--from', 'store'];
+  yield ['get', 'latest', '/shop/item1', '--from', 'store'];
+  yield ['restore', importedIdIn(home), '--from', 'store', '--data-dir', 'member', ...CLUSTER, ...PEER];
+  yield ['list', '--from', 's3://bucket', '--s3-endpoint', s3Endpoint, '--s3-region', 'us-east-1'];
+}
+
+/** A restore takes an imported backup only by its ID. */
+function importedIdIn(home: string): string {
+  const [object = ''] = globSync('*.db.zst', { cwd: join(home, 'store/default') });
+  return object.replace('.db.zst', '');
 }
 
 /**
@@ -57,7 +63,7 @@ export async function buildCodeCache(node: string, directory: string): Promise<s
     AWS_SECRET_ACCESS_KEY: 'none',
     AWS_EC2_METADATA_DISABLED: 'true',
   };
-  for (const command of commandsOf(`http://127.0.0.1:${(bucket.address() as AddressInfo).port}`)) {
+  for (const command of commandsOf(home, `http://127.0.0.1:${(bucket.address() as AddressInfo).port}`)) {
     const args = [...EXECUTABLE_FLAGS, '--snapshot-blob', snapshot, 'etcd-warden', ...command];
     const [status, signal] = await once(spawn(node, args, { cwd: home, env, timeout: 60_000, stdio: 'ignore' }), 'exit');
     if (status === CACHE_REJECTED_EXIT_CODE) throw new Error(`V8 rejected its own code cache for \`${command.join(' ')}\``);

@@ -12,19 +12,17 @@ import { pushAll } from '../../util/values.ts';
 import { shortList } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import { trustedScanOf } from '../build/database/recorded.ts';
-import { openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
+import { type FileSource, openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
 import type { RestoreSource } from '../build/types.ts';
 import { factsOf } from '../candidates/collect.ts';
 import { requireAcceptedPoint } from '../changes/accepted-point.ts';
 import { recordingOf } from '../changes/gap.ts';
-import { sourceOfRecoveryPoint } from '../changes/database.ts';
 import { chooseRecoveryPoint, type ChooseRecoveryPointOptions, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import { asksForLatest, asksForLogEnd, type BackupSelector, namesBackupId } from '../choose-backup.ts';
 import { findNamedDirectories } from '../disk-clusters.ts';
-import { withCheckedValues } from '../from-member/check-values.ts';
 import { readLoginsWithLog } from '../from-member/logins.ts';
+import type { ValueCheckOptions } from '../from-member/reconstruction.ts';
 import type { Survivor } from '../from-member/survivor.ts';
-import { basesOf, openMember } from './open-member.ts';
 import { flawedBackupNotes, passedOverNotes, unlistedWarnings } from './passed-over.ts';
 import { isPlan } from './purpose.ts';
 import { summarizeBackup } from './summarize-backup.ts';
@@ -63,8 +61,7 @@ async function openSnapshotFile(
   context: JobContext,
 ): Promise<OpenedSource> {
   const opened = await openFileSource(file, inputs.identities, context, { skipHashCheck });
-  const doubtful = withoutLog && { source: opened, database: file, covered: undefined, options: { ...withoutLog, path: file } };
-  const source = doubtful === undefined ? opened : await withCheckedValues(doubtful, basesOf(inputs, context), context);
+  const source = withoutLog === undefined ? opened : await compareWithBackups(opened, { ...withoutLog, path: file }, inputs, context);
   const { summary } = source;
   try {
     if (revision !== undefined) requireRevision(summary.head, revision);
@@ -82,7 +79,20 @@ async function openSnapshotFile(
   return { source, summary, revision: isNewest ? undefined : revision, notes };
 }
 
+/** The database of a member that has lost its raft log may have values that were never written. */
+async function compareWithBackups(
+  source: FileSource,
+  options: ValueCheckOptions,
+  inputs: RestoreInputs,
+  context: JobContext,
+): Promise<FileSource> {
+  const { withCheckedValues } = await import('../from-member/check-values.ts');
+  const { basesOf } = await import('./open-member.ts');
+  return withCheckedValues({ source, database: options.path, covered: undefined, options }, basesOf(inputs, context), context);
+}
+
 async function openSurvivor({ member, revision }: MemberSelector, inputs: RestoreInputs, context: JobContext): Promise<OpenedSource> {
+  const { openMember } = await import('./open-member.ts');
   const source = await openMember(member, inputs, context);
   const { summary, notes, directory, usedBy, noEtcd, etcdOrigin, lostEntries, refusal, reconstruction, valueCheck } = source;
   const { name, clusterId } = factsOf(directory);
@@ -141,10 +151,13 @@ async function openBackup(
 
   const { backup, recoveryPoint, revision } = chosen;
   const kubernetes = summary?.kubernetes;
-  const source =
-    recoveryPoint === undefined
-      ? { ...sourceOfBackup(backup, early.stores, identities, context, { store, kubernetes }), recordedScan: trustedScanOf(backup) }
-      : sourceOfRecoveryPoint(recoveryPoint, { stores: early.stores, changeStores, identities, store }, context, kubernetes);
+  let source: RestoreSource;
+  if (recoveryPoint === undefined)
+    source = { ...sourceOfBackup(backup, early.stores, identities, context, { store, kubernetes }), recordedScan: trustedScanOf(backup) };
+  else {
+    const { sourceOfRecoveryPoint } = await import('../changes/database.ts');
+    source = sourceOfRecoveryPoint(recoveryPoint, { stores: early.stores, changeStores, identities, store }, context, kubernetes);
+  }
   const warnings = unlistedWarnings(inputs, chosen.reachedMs ?? backup.timeMs);
   async function close(): Promise<void> {
     await early.cancel();

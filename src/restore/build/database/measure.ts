@@ -8,7 +8,6 @@ import { openBolt } from '../../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../../boltdb/random-access.ts';
 import { editBuckets } from '../../../boltdb/write/edit.ts';
 import { inspectScratch } from '../../../inspect/scratch.ts';
-import { createIntegrityScan } from '../../../mvcc/integrity-scan/integrity-scan.ts';
 import type { IntegrityScanResult } from '../../../mvcc/integrity-scan/types.ts';
 import { release } from '../../../store/release-buffer.ts';
 import type { BuiltDatabase, NewCluster, RestoreContext } from '../types.ts';
@@ -73,6 +72,7 @@ export interface DatabaseScanOptions {
  */
 export async function scanDatabaseFile(file: RandomAccess, options: DatabaseScanOptions): Promise<DatabaseStats> {
   const { scratchDirectory, encrypted, signal, onBytes, onCleared } = options;
+  const { createIntegrityScan } = await import('../../../mvcc/integrity-scan/integrity-scan.ts');
   const scan = await createIntegrityScan({ scratch: inspectScratch(scratchDirectory, { encrypted }), seed: randomInt(2 ** 32), onCleared });
   try {
     const sweep = createSweeper();

@@ -10,7 +10,6 @@ import { isComparable } from '../../../format/proof.ts';
 import { inspectScratch } from '../../../inspect/scratch.ts';
 import { hashKv } from '../../../mvcc/hash-kv.ts';
 import type { Head } from '../../../mvcc/head.ts';
-import { createIntegrityScan } from '../../../mvcc/integrity-scan/integrity-scan.ts';
 import type { IntegrityScan, IntegrityScanResult } from '../../../mvcc/integrity-scan/types.ts';
 import { openRecords } from '../../../mvcc/records.ts';
 import type { Scratch } from '../../../mvcc/scratch.ts';
@@ -91,6 +90,7 @@ export async function withVerified<Result>(
   const scratch = inspectScratch(scratchDirectory, { encrypted: source.encrypted });
   const repairs: string[] = [];
   const onCleared = (warning: string): void => void repairs.push(warning);
+  const { createIntegrityScan } = await import('../../../mvcc/integrity-scan/integrity-scan.ts');
   const startScan = (): Promise<IntegrityScan> =>
     createIntegrityScan({ scratch, seed: randomInt(2 ** 32), freeMemory: () => sweep(Infinity), onCleared });
   const sweep = createSweeper();
