@@ -17,6 +17,12 @@ export function startOfDay(ms: number): number {
   return Math.floor(ms / DAY_MS) * DAY_MS;
 }
 
+/** Returns the start of each day that has a part of this time. Its end is exclusive. */
+export function daysOverlapping(fromMs: number, toMs: number): number[] {
+  const firstMs = startOfDay(fromMs);
+  return Array.from({ length: Math.max(0, Math.ceil((toMs - firstMs) / DAY_MS)) }, (_, index) => firstMs + index * DAY_MS);
+}
+
 /** Returns one entry for each day, oldest first. */
 export function combineDays(days: readonly RunDay[], combine: (a: number, b: number) => number): RunDay[] {
   const merge = (a: RunDay, b: RunDay): RunDay => ({

@@ -141,11 +141,12 @@ const RUN_READERS = new Map<string, json.Reader<Run>>([
 ]);
 
 const readKind = json.record<{ kind: string }>({ kind: code });
-const readEntries = json.list((value, path) => RUN_READERS.get(readKind(value, path).kind)?.(value, path), MAX_BATCH_RUNS);
+const readEntry = (value: unknown, path: string): Run | undefined => RUN_READERS.get(readKind(value, path).kind)?.(value, path);
 
 /** Skips the kinds that a later release has added. */
-export function readRuns(value: unknown, path: string): Run[] {
-  return readEntries(value, path).filter((run) => run !== undefined);
+export function readRuns(value: unknown, path: string, maxRuns = MAX_BATCH_RUNS): Run[] {
+  const entries = json.list(readEntry, maxRuns)(value, path);
+  return entries.filter((run) => run !== undefined);
 }
 
 const readHead = json.record<{ schema: number; cluster: string }>({ schema: json.integer, cluster: json.name });

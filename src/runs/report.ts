@@ -68,12 +68,25 @@ export async function buildReport(
   collectGarbage();
   const settings = settingsOf(config, cluster);
   const period = { sinceMs: request.sinceMs, untilMs: request.untilMs ?? now().getTime() };
-  const [catalog, record, pending] = await Promise.all([
+  const [catalog, record] = await Promise.all([
     loadCatalog(stores, cluster, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS }),
     readRecord(stores, cluster, { ...period, trust: trustOf(settings), signal }),
-    Promise.all(stores.map(({ name }) => pendingRunsOf(name, cluster, context).read())),
   ]);
   if (record.unreachable.length === stores.length) throw record.unreachable[0]!.error;
+  return reportOnRecord(stores, catalog, record, request, context);
+}
+
+/** Adds the entries and the settings of this host to what was read from the stores. */
+export async function reportOnRecord(
+  stores: readonly Store[],
+  catalog: Stored,
+  record: RunRecord,
+  request: ReportRequest,
+  context: Pick<JobContext, 'config' | 'logger' | 'now'>,
+): Promise<RunReport> {
+  const settings = settingsOf(context.config, catalog.cluster);
+  const nowMs = context.now().getTime();
+  const pending = await Promise.all(stores.map(({ name }) => pendingRunsOf(name, catalog.cluster, context).read()));
 
   // What this host has not delivered yet explains a gap that is still open. It is not signed yet.
   const known = new Set(record.runs.map(({ id }) => id));
@@ -83,8 +96,9 @@ export async function buildReport(
   // Today's schedule says nothing about an earlier period.
   const current = request.untilMs === undefined ? settings : undefined;
   const rules = {
-    ...period,
-    nowMs: now().getTime(),
+    sinceMs: request.sinceMs,
+    untilMs: request.untilMs ?? nowMs,
+    nowMs,
     isSinceDefault: request.isSinceDefault,
     configured: configuredScheduleOf(current),
     givenMaxAgeMs: settings?.backup.isAgeGiven === true ? settings.backup.maxAgeMs : undefined,

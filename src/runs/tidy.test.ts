@@ -160,7 +160,12 @@ test('the days for the status page are known only from where the record was read
     stores: { disk: { type: 'local', path: '/disk' } },
   } as unknown as Config;
   const readDays = (unlisted: string[] = []) =>
-    readRunDays([store], 'prod', { sinceMs: 0, unlisted }, { config, logger: silentLogger, signal, now: () => new Date(NOW) });
+    readRunDays(
+      [store],
+      'prod',
+      { sinceMs: 0, runsSinceMs: 0, unlisted },
+      { config, logger: silentLogger, signal, now: () => new Date(NOW) },
+    );
   const get = store.get.bind(store);
   store.get = (key, options) => (key.includes('20261118') ? Promise.reject(new WardenError('store-denied', 'denied')) : get(key, options));
   expect(await readDays()).toMatchObject({ days: [{}, {}], knownSinceMs: Date.parse('2026-11-19') });

@@ -26,6 +26,7 @@ import type { KubernetesNeeds, Manifest } from '../../format/types.ts';
 import { policyOn } from '../../retention/apply.ts';
 import { describePolicy } from '../../retention/rules.ts';
 import type { RunDay } from '../../runs/day.ts';
+import type { RecordedGaps } from '../../runs/read-timeline.ts';
 import { drillsOn, type DrillSummary } from '../../verify/drill-summary.ts';
 import { proofHistory, provableBackups } from '../../verify/proof/history.ts';
 import { summarizeVerification, type VerificationPolicy, type VerificationSummary } from '../../verify/verification-plan.ts';
@@ -75,6 +76,8 @@ export interface BackupInventory {
   readonly days: readonly RunDay[];
   /** From this day on, a day that `days` lacks had no backup. Absent if that is not known of any day. */
   readonly daysKnownSinceMs?: number;
+  /** The gaps of those days. Absent if the record of runs was not read. */
+  readonly gaps?: RecordedGaps;
   readonly stores: readonly StoreInventory[];
   readonly verification: VerificationSummary;
   /** One entry for each store. */

@@ -13,7 +13,7 @@ import { breakBefore, contentsOf, type Listing, lossAfter, lossesSince, newestCh
 import { type BackupInventory, inventoryOf, type InventoryOptions, reviewLimits, verificationPolicy } from './inventory.ts';
 import { type LastListing, readLastListing, saveListing } from './last-listing.ts';
 import { probeOwnerIfUnaccepted } from '../../changes/probe-owner.ts';
-import { readRunDays } from '../../runs/read-days.ts';
+import { readTimeline } from '../../runs/read-timeline.ts';
 import { describeUnreadable, findUnreadableBackups } from '../unreadable-backups.ts';
 import type { BackupLimit } from './limits.ts';
 import { timelineStartOf, withRecordedDays } from './timeline.ts';
@@ -68,9 +68,8 @@ export async function takeInventory(
   if (request.withoutTimeline === true) return inventory;
 
   const nowMs = context.now().getTime();
-  const unlisted = listing.catalog.unreachable.map(({ store }) => store);
-  const recorded = await readRunDays(stores, cluster.name, { sinceMs: timelineStartOf(nowMs), unlisted }, context);
-  return { ...inventory, ...withRecordedDays(inventory.days, recorded, listing.catalog, nowMs) };
+  const recorded = await readTimeline(stores, listing.catalog, timelineStartOf(nowMs), context);
+  return { ...inventory, ...withRecordedDays(inventory.days, recorded, listing.catalog, nowMs), gaps: recorded.gaps };
 }
 
 /**

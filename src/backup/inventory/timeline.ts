@@ -19,7 +19,7 @@ export function timelineStartOf(nowMs: number): number {
  */
 export function withRecordedDays(
   days: readonly RunDay[],
-  recorded: RecordedDays,
+  recorded: Pick<RecordedDays, 'days' | 'knownSinceMs'>,
   { backups }: Pick<Catalog, 'backups'>,
   nowMs: number,
 ): { readonly days: RunDay[]; readonly daysKnownSinceMs?: number } {

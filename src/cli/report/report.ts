@@ -2,6 +2,7 @@
 import { periodOf, readingsOf, requireSameData } from '../../catalog/find.ts';
 import { ERRORS, usageError } from '../../errors.ts';
 import { timeOfId } from '../../format/ids.ts';
+import { GAP_CAUSES, gapCauseText } from '../../runs/gap-text.ts';
 import type { Doubt, Gap, Interval, StoreGaps } from '../../runs/gaps.ts';
 import { buildReport, type EarlierCheck, type RunReport, type SlotCounts } from '../../runs/report.ts';
 import type { Restore } from '../../runs/restores.ts';
@@ -64,15 +65,6 @@ const MAX_ROWS = 6;
 const MAX_NAMED = 3;
 const OFFLINE = 'offline (no etcd was started)';
 
-const CAUSES: Readonly<Record<string, string>> = {
-  overrun: 'an earlier backup was still running',
-  paused: 'the daemon stood by, or its schedule was off',
-  stopped: 'the daemon was stopped',
-  suspect: 'a suspect backup does not count',
-  unaccepted: 'a backup of a cluster that nobody has accepted does not count',
-  shortfall: 'a backup with a shortfall does not count',
-};
-
 const DOUBTS: Readonly<Record<Doubt, string>> = {
   'before-record': 'the period begins before the first known backup',
   'incomplete-record': 'the record is incomplete, or a clock was wrong',
@@ -106,7 +98,7 @@ function headlineOf(report: RunReport): string {
   const parts = [
     `longest time without a backup ${time}, backup.maxAge ${limit}`,
     recordSince === since && `since the first run at ${timeText(since)}`,
-    ...longest.causes.filter(isFlaw).map((flaw) => CAUSES[flaw]),
+    ...longest.causes.filter(isFlaw).map((flaw) => GAP_CAUSES[flaw]),
     faults.join(', '),
     ...doubts.map((doubt) => DOUBTS[doubt]),
   ];
@@ -256,19 +248,6 @@ function resultText({ outcome, code, level, signed }: RunRow): string {
   const depth = level === 'started' ? 'etcd started on the restored data' : level;
   const detail = outcome === 'ok' ? depth : code;
   return `${outcome}${detail === undefined ? '' : ` (${detail})`}${signed === false ? ', NOT SIGNED' : ''}`;
-}
-
-function gapCauseText({ causes, failedRuns, missedSlots }: Gap): string {
-  const codes = causes.filter((cause) => !Object.hasOwn(CAUSES, cause));
-  const explained = causes.filter((cause) => !codes.includes(cause)).map((cause) => CAUSES[cause]);
-  return [
-    failedRuns > 0 && `${count(failedRuns, 'failed run')} (${codes.join(', ')})`,
-    missedSlots > 0 && `${count(missedSlots, 'slot')} without a run`,
-    ...explained,
-    causes.length === 0 && (missedSlots > 0 ? 'cause unknown' : 'no run is recorded'),
-  ]
-    .filter(Boolean)
-    .join('; ');
 }
 
 function longestText({ longest, atMostMs }: StoreGaps): string {
