@@ -479,7 +479,9 @@ describe('the daemon', () => {
 
   test('does not start if its address is in use', async () => {
     const { url } = await start();
-    const config = daemonConfig(directory, undefined, { http: { details: 'loopback', listen: url.replace('http://', '') } });
+    const config = daemonConfig(directory, undefined, {
+      http: { details: 'loopback', runbookUrl: undefined, listen: url.replace('http://', '') },
+    });
     await expect(start({ config })).rejects.toMatchObject({ code: 'address-unusable' });
   });
 

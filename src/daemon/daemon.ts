@@ -417,11 +417,11 @@ class Daemon {
         return { contentType: this.#metrics.contentType, body: await this.#metrics.text() };
       },
       page: () => this.#page(),
+      onPageViewed: () => this.#scheduler.onPageViewed(),
     };
   }
 
   #page(): PageModel {
-    this.#scheduler.onPageViewed();
     const configured = this.#scheduler.statuses();
     return pageModel({
       version: this.#options.version,
@@ -429,6 +429,7 @@ class Daemon {
       findings: ownFindings(this.#ready([...configured, ...this.#discovery.watched()])),
       clusters: [...configured, ...this.#discovery.statuses()],
       starting: this.#pendingClusters().length > 0,
+      runbookUrl: this.#config.http.runbookUrl,
       watching: this.#config.watch,
       dismissed: this.#discovery.dismissed,
       jobs: this.#queue.list(),

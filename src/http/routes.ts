@@ -28,6 +28,11 @@ export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions
     return { status: 200, contentType, body: Buffer.from(body) };
   }, CACHE_TTL_MS);
   const page = cached(async () => render(details ? source.page() : withoutDetails(source.page())), CACHE_TTL_MS);
+  const showPage = async (request: Request): Promise<HttpResponse> => {
+    // A forgotten tab must not make the daemon probe etcd more often.
+    if (request.query?.has('hidden') !== true) source.onPageViewed?.();
+    return pageResponse(await page(), request);
+  };
   const readiness = reusedUnderLoad(() => {
     const report = source.ready();
     const status = report.ready ? 200 : 503;
@@ -40,7 +45,7 @@ export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions
     return details && isOwnHost(request, hosts) ? detailed : plain;
   };
   const routes = new Map<string, (request: Request) => HttpResponse | Promise<HttpResponse>>([
-    ['/', async (request) => wrongHost(request, hosts) ?? pageResponse(await page(), request)],
+    ['/', (request) => wrongHost(request, hosts) ?? showPage(request)],
     ['/healthz', () => json(200, { alive: true })],
     ['/livez', () => LIVE],
     ['/readyz', ready],

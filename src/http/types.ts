@@ -37,6 +37,8 @@ export interface ProbeSource {
   metrics(): Promise<{ readonly contentType: string; readonly body: string }>;
   /** Must be fast: it may use only state that the daemon already has. */
   page(): PageModel;
+  /** Called for each request of the page, except from a hidden tab. */
+  readonly onPageViewed?: (() => void) | undefined;
   /** Describes the etcd volume. Set only in an etcd pod of the chart. */
   readonly volume?: (() => Promise<object>) | undefined;
 }

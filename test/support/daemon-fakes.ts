@@ -263,7 +263,7 @@ export function clusterStatus(newestMs: number | undefined, part: Partial<Cluste
     forecast: undefined,
     doctorRun: undefined,
     leaderChanges: { hour: 0, day: 0, newest: undefined },
-    protectionSinceMs: undefined,
+    protectionSince: undefined,
     ...part,
   };
 }
@@ -358,7 +358,7 @@ export function daemonConfig(stateDir: string, clusters: readonly ClusterConfig[
     stores: { local: { type: 'local', name: 'local', path: stateDir } },
     stateDir,
     log: { level: 'info', format: 'json' },
-    http: { listen: '127.0.0.1:0', details: 'loopback' },
+    http: { listen: '127.0.0.1:0', details: 'loopback', runbookUrl: undefined },
     daemon: { graceMs: 10_000, heavyJobs: 1, sweepAgeMs: 3_600_000 },
     ...part,
   };

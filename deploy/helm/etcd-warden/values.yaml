@@ -138,7 +138,7 @@ monitoring:
     alertLabels: {}
     # Names of alerts to leave out, such as `EtcdSlowFsync`.
     disabledAlerts: []
-    # Address of a copy of the `docs` directory, for the annotation `runbook_url`. A published chart defaults to the docs of its release.
+    # Address of a copy of the `docs` directory, for the annotation `runbook_url` and the links of the status page. A published chart defaults to the docs of its release.
     runbookUrl: ''
 
 networkPolicy:

@@ -15,6 +15,8 @@ export function buildDaemon(section: Section) {
   const { notify, ...values } = section.values(DAEMON_OPTIONS, (path) => !path.startsWith('notify.'));
   const { http, api } = values;
   section.checkPair('api.certFile', 'api.keyFile');
+  if (/^[^/]*\/\/[^/]*@|[?#]/.test(http.runbookUrl ?? ''))
+    section.problem('http.runbookUrl', 'a URL without a user, password, query or fragment', { value: '(hidden)' });
   if (api.listen !== undefined) {
     if (api.token === undefined) section.problem('api.listen', 'api.tokenFile as well: without a token, anyone could start backups');
     if (!isLoopback(api.listen) && api.certFile === undefined)

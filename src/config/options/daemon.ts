@@ -111,6 +111,12 @@ export const DAEMON_OPTIONS = [
     argument: 'when',
   },
   {
+    path: 'http.runbookUrl',
+    format: 'url',
+    doc: 'Address of a copy of the `docs` directory. The status page then links to the manual, for every client.',
+    example: 'https://wiki.example.org/etcd-warden/docs',
+  },
+  {
     path: 'api.listen',
     format: 'listen',
     default: 'off',

@@ -359,7 +359,7 @@ class DiscoveredCluster {
       forecast: undefined,
       doctorRun: undefined,
       leaderChanges: { hour: 0, day: 0, newest: undefined },
-      protectionSinceMs: this.#schedules?.protection.sinceMs,
+      protectionSince: this.#schedules?.protection.state,
     };
   }
 

@@ -28,7 +28,7 @@ import {
   type StartLeadership,
 } from './leader-election.ts';
 import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance-schedule.ts';
-import { ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
+import { type ProtectionState, ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
 import { type Observation, type Observe, Observer, type QuotaForecast, type ReadQuota } from './observer.ts';
 import { CutSchedule, type OpenStatusClient } from './cut-schedule.ts';
 import { RecorderSupervisor } from './recorder-supervisor.ts';
@@ -72,11 +72,13 @@ export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   readonly forecast: QuotaForecast | undefined;
   /** Undefined before the first doctor run, and after a failed run. */
   readonly doctorRun: DoctorRun | undefined;
+  /** When the next doctor run starts. The current time while one is running. */
+  readonly nextDoctorRunMs?: number | undefined;
   readonly leaderChanges: LeaderCounts;
   /** Undefined while no member responds. */
   readonly succession?: SuccessionStatus | undefined;
   /** When the backups last changed between healthy and unhealthy. */
-  readonly protectionSinceMs: number | undefined;
+  readonly protectionSince: ProtectionState | undefined;
 }
 
 export class ClusterController {
@@ -350,9 +352,10 @@ export class ClusterController {
       failedProbe: this.#observer.failedProbe,
       forecast: this.#observer.forecast,
       doctorRun: this.#doctorRuns.last,
+      nextDoctorRunMs: this.#doctorRuns.nextMs,
       leaderChanges: this.#leaders.counts(),
       succession: this.#observer.observation && this.#succession.status,
-      protectionSinceMs: this.#protection.sinceMs,
+      protectionSince: this.#protection.state,
     };
   }
 

@@ -90,6 +90,17 @@ export class DoctorSchedule {
     return this.#last;
   }
 
+  /** Undefined without a schedule. */
+  get nextMs(): number | undefined {
+    const { clock, leadership } = this.#context;
+    const nowMs = clock.now();
+    const slotMs = this.#work.nextMs(nowMs);
+    if (slotMs === undefined) return undefined;
+    if (this.#isRunning || this.#runSoon) return nowMs;
+    const scheduledMs = isActive(leadership()) ? slotMs : Math.max(slotMs, this.#startedMs + STANDBY_INTERVAL_MS);
+    return Math.max(nowMs, this.#hasCause ? Math.min(scheduledMs, this.#startedMs + CAUSE_INTERVAL_MS) : scheduledMs);
+  }
+
   /** @returns when to call this again */
   tick(nowMs: number, stored: StoredBackups): number {
     // `accept-cluster` also resolves findings of the last doctor run.

@@ -29,13 +29,13 @@ describe('the time since which backups have been healthy', () => {
   test('comes from the stores at first, and then from the saved state', async () => {
     const first = await start();
     first.tick(clusterStatus(undefined, { inventory: undefined }), NOW);
-    expect(first.sinceMs).toBeUndefined();
+    expect(first.state?.sinceMs).toBeUndefined();
     first.tick(good(NOW), NOW);
-    expect(first.sinceMs).toBe(NOW - 24 * HOUR);
+    expect(first.state?.sinceMs).toBe(NOW - 24 * HOUR);
     await first.close();
     const second = await start();
     second.tick({ ...good(NOW + HOUR), inventory: inventoryResult(NOW + HOUR, { unbrokenMs: NOW }) }, NOW + HOUR);
-    expect(second.sinceMs).toBe(NOW - 24 * HOUR);
+    expect(second.state?.sinceMs).toBe(NOW - 24 * HOUR);
   });
 
   test('restarts after an interruption, even if no daemon was running during it', async () => {
@@ -43,8 +43,8 @@ describe('the time since which backups have been healthy', () => {
     it.tick(good(NOW), NOW);
     it.tick(good(NOW), NOW + 10 * HOUR);
     // maxAge is 3 hours.
-    expect(it.sinceMs).toBe(NOW + 3 * HOUR);
+    expect(it.state?.sinceMs).toBe(NOW + 3 * HOUR);
     it.tick(good(NOW + 11 * HOUR), NOW + 11 * HOUR);
-    expect(it.sinceMs).toBe(NOW + 11 * HOUR);
+    expect(it.state?.sinceMs).toBe(NOW + 11 * HOUR);
   });
 });

@@ -37,8 +37,9 @@ export class ProtectionTracker {
     this.#state = (await this.#context.state.read()).state;
   }
 
-  get sinceMs(): number | undefined {
-    return this.#state?.sinceMs;
+  /** It lags behind the facts until the next tick. */
+  get state(): ProtectionState | undefined {
+    return this.#state;
   }
 
   /** Never throws, because the status page must not stop the backups. */

@@ -2,12 +2,17 @@ import { describe, expect, test } from 'vitest';
 import { clusterStatus, inventoryResult } from '../../../test/support/daemon-fakes.ts';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { seeded } from '../../../test/support/random.ts';
-import { worst } from '../../doctor/report.ts';
+import type { BackupResult } from '../../backup/backup.ts';
+import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import { reportOf, worst } from '../../doctor/report.ts';
 import { startOfDay } from '../../runs/day.ts';
 import type { DoctorRun, Verdict } from '../../doctor/types.ts';
 import { summarize } from '../../http/page/summary.ts';
 import { renderPage } from '../../http/page/page.ts';
-import { DAY_MS } from '../../util/units.ts';
+import { withoutDetails } from '../../http/page/without-details.ts';
+import { type Gap, timesOf } from '../../runs/gaps.ts';
+import { DAY_MS, HOUR_MS } from '../../util/units.ts';
+import { type StoredBackups, withBackup, withInventory } from '../cluster/post-backup/stored-backups.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import type { JobView } from '../jobs/queue.ts';
 import { pageModel, type PageParts } from './page-model.ts';
@@ -29,6 +34,10 @@ const model = (clusters: readonly ClusterStatus[], part: Partial<PageParts> = {}
 function job(part: Partial<JobView>): JobView {
   const times = { queuedAtMs: NOW, startedAtMs: NOW, endedAtMs: undefined };
   return { id: 'x', kind: 'backup', cluster: 'prod', state: 'running', ...times, progress: undefined, outcome: undefined, ...part };
+}
+
+function gapOf(fromMs: number, toMs: number): Gap {
+  return { ...timesOf({ fromMs, toMs }), ongoing: false, causes: [], maxAgeMs: 3 * HOUR_MS, failedRuns: 0, missedSlots: 1 };
 }
 
 describe('the status page model', () => {
@@ -89,6 +98,86 @@ describe('the status page model', () => {
     const drills = { ...clusterStatus(NOW).drills, stores: [{ store: 'local', firstMs: 0, last: drill, sound: drill, failed: undefined }] };
     const page = JSON.stringify(renderPage(model([clusterStatus(NOW, { drills })])));
     expect([page.includes('Last restore drill'), page.includes('no etcd was started')]).toEqual([isCounted, !isCounted]);
+  });
+
+  test('changes with the result of a backup, before the stores are listed again', () => {
+    const stores = ['nas', 'offsite'].map((store) => ({ store, newestVerifiedMs: NOW - HOUR_MS, backups: 1, missing: 0 }));
+    const inventory = inventoryResult(NOW - HOUR_MS, { stores });
+    const backup = { ...inventory.newest!, id: 'z', timeMs: NOW };
+    const error = { code: 'store-unavailable', message: 'refused' };
+    const result = {
+      outcome: 'partial',
+      stores: [
+        { store: 'nas', outcome: 'stored' },
+        { store: 'offsite', outcome: 'failed', error },
+      ],
+    } as unknown as BackupResult;
+    const before = clusterStatus(NOW - HOUR_MS, { inventory });
+    const after = withBackup(before, result, backup);
+    const pageOf = (stored: StoredBackups) => model([{ ...before, ...stored }]);
+
+    for (const stored of [after, withInventory(after, inventory, true)]) {
+      const page = pageOf(stored);
+      expect(summarize(page)).toMatchObject({
+        verdict: 'warn',
+        headline: 'Store offsite is missing backups',
+        detail: 'Store nas still gets backups.',
+      });
+      expect(page.clusters[0]).toMatchObject({
+        backups: { partial: 1 },
+        stores: [
+          { backups: 2, newestMs: NOW },
+          { backups: 1, missing: 1, uploadError: 'refused' },
+        ],
+      });
+    }
+    // The next inventory has the last word.
+    expect(summarize(pageOf(withInventory(after, inventory, false))).verdict).toBe('ok');
+  });
+
+  test('names the store that is away, also once the newest complete backup is too old, but not as a total loss', () => {
+    const error = { code: 'store-missing', message: 'not mounted' };
+    const withNas = (newestVerifiedMs: number, cluster: string): ClusterStatus => {
+      const stores = [
+        { store: 'nas', newestVerifiedMs, missing: 0 },
+        { store: 'offsite', newestVerifiedMs: undefined, missing: 0, error },
+      ];
+      return clusterStatus(NOW - DAY_MS, { cluster, inventory: inventoryResult(NOW - DAY_MS, { stores }) });
+    };
+    const page = model(['a', 'b', 'c'].map((cluster) => withNas(NOW, cluster)));
+    for (const shown of [page, withoutDetails(page)])
+      expect(summarize(shown)).toMatchObject({
+        verdict: 'bad',
+        headline: 'Store offsite is unavailable',
+        detail: 'Store nas still gets backups.',
+      });
+    expect(summarize(model([withNas(NOW - DAY_MS, 'a')])).headline).toBe('a is not protected');
+    const lastError = { atMs: NOW, code: 'unreachable', message: 'refused', hint: undefined } as const;
+    expect(summarize(model([{ ...withNas(NOW, 'a'), lastError }])).headline).toBe('a is not protected');
+  });
+
+  test('gives no duration while the tracked state is the opposite one, and none that spans a lapse', () => {
+    const protectionSince = { inOrder: true, sinceMs: NOW - 9 * DAY_MS };
+    const sinceMsOf = (newestMs: number, gaps?: BackupInventory['gaps']) =>
+      model([clusterStatus(newestMs, { protectionSince, inventory: inventoryResult(newestMs, gaps && { gaps }) })]).clusters[0]!.sinceMs;
+    expect(sinceMsOf(NOW)).toBe(protectionSince.sinceMs);
+    expect(sinceMsOf(NOW - DAY_MS)).toBeUndefined();
+    expect(sinceMsOf(NOW, { recent: [gapOf(NOW - DAY_MS, NOW - HOUR_MS)], days: [], isComplete: true })).toBe(NOW - HOUR_MS);
+  });
+
+  test('marks today for a gap that was still open at the last inventory of yesterday', () => {
+    const gaps = { recent: [{ ...gapOf(TODAY - 5 * HOUR_MS, TODAY - 1), ongoing: true }], days: [TODAY - DAY_MS], isComplete: true };
+    const { days } = model([clusterStatus(NOW, { inventory: inventoryResult(NOW, { gaps }) })]).clusters[0]!.backups;
+    expect(days.slice(-3).map(({ hasGap }) => hasGap)).toEqual([undefined, true, true]);
+  });
+
+  test('names the checks without a result, and when they run again', () => {
+    const unchecked = (['leadership', 'quota'] as const).map((check) =>
+      reportOf(check, { measured: '', findings: [], gaps: ['no quorum'] }),
+    );
+    const page = model([clusterStatus(NOW, { doctorRun: { ...doctorRun, checks: unchecked }, nextDoctorRunMs: NOW + 240_000 })]);
+    for (const shown of [page, withoutDetails(page)])
+      expect(summarize(shown).detail).toBe('prod: No result from the leadership and quota checks. They run again in 4 min.');
   });
 
   test('has 90 days, including drills whose records were removed', () => {
@@ -179,11 +268,23 @@ describe('the status page model', () => {
 
   test('has running jobs and queued backups with their progress, but not the light jobs that run constantly', () => {
     const progress = { step: 'stream', message: 'receiving', bytes: 25, totalBytes: 100 };
-    const queued = job({ state: 'queued', startedAtMs: undefined, progress: { step: 'queue', message: 'queued behind a drill' } });
-    const jobs = [job({ progress }), job({ kind: 'survey' }), queued, job({ kind: 'verify', state: 'queued' }), job({ cluster: 'other' })];
+    const queued = job({
+      state: 'queued',
+      startedAtMs: undefined,
+      progress: { step: 'queue', message: 'queued behind the backup of other' },
+    });
+    const jobs = [
+      job({ progress }),
+      job({ kind: 'survey' }),
+      queued,
+      job({ kind: 'verify', state: 'queued' }),
+      job({ cluster: 'other' }),
+      job({ kind: 'join' }),
+    ];
     expect(model([clusterStatus(NOW)], { jobs }).clusters[0]!.running).toEqual([
-      { kind: 'backup', sinceMs: NOW, message: 'receiving', progress: 0.25 },
-      { kind: 'backup', message: 'queued behind a drill' },
+      { title: 'taking a backup', sinceMs: NOW, message: 'receiving', progress: 0.25 },
+      { title: 'a backup waits for other jobs' },
+      { title: 'merging small segments of the change log', sinceMs: NOW },
     ]);
   });
 

@@ -1,7 +1,7 @@
 /** Builds the model of the status page. All data is in memory, so a request queries neither etcd nor a store. */
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import { TIMELINE_DAYS } from '../../backup/inventory/timeline.ts';
-import { startOfDay } from '../../runs/day.ts';
+import { daysOverlapping, startOfDay } from '../../runs/day.ts';
 import { worst } from '../../doctor/report.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -16,11 +16,14 @@ import type { ClusterStatus } from '../cluster/controller.ts';
 import type { DrillStatus } from '../cluster/drill-schedule.ts';
 import { assessStatus, worstFirst } from './findings.ts';
 import { isListing } from './readiness.ts';
+import { withLastBackup } from './last-backup.ts';
+import { type JobKind, jobNameOf } from '../jobs/registry.ts';
 import { isMinorJob, type JobView } from '../jobs/queue.ts';
 
 export interface PageParts {
   readonly version: string;
   readonly nowMs: number;
+  readonly runbookUrl?: string | undefined;
   /** Problems of the daemon itself. */
   readonly findings: readonly Finding[];
   readonly clusters: readonly ClusterStatus[];
@@ -35,13 +38,14 @@ export interface PageParts {
 }
 
 export function pageModel({ clusters, jobs, advise = (same) => same, ...parts }: PageParts): PageModel {
-  const { version, nowMs, findings, starting = false, watching = false, dismissed = [] } = parts;
+  const { version, nowMs, runbookUrl, findings, starting = false, watching = false, dismissed = [] } = parts;
   const pageClusters = clusters.map((status) => pageCluster(status, { jobs, nowMs, advise }));
-  return { version, nowMs, findings, clusters: pageClusters, starting, watching, dismissed };
+  return { version, nowMs, runbookUrl, findings, clusters: pageClusters, starting, watching, dismissed };
 }
 
 function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pick<PageParts, 'jobs' | 'nowMs' | 'advise'>>): PageCluster {
-  const { cluster, inventory, doctorRun, drills, leadership, maxAgeMs, isDiscovered = false, backupsOff = false } = status;
+  const { cluster, doctorRun, drills, leadership, maxAgeMs, isDiscovered = false, backupsOff = false } = status;
+  const inventory = status.inventory && withLastBackup(status.inventory, status.lastBackup);
   // Without backups, only the members can show that all is well.
   const isKnown = (backupsOff ? status.observation : inventory) !== undefined;
   const listing = isListing(status);
@@ -49,12 +53,12 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
   // Before the stores are listed, it is not known whether there is a backup.
   const findings = advise(worstFirst(assessment.findings), status).filter(({ code }) => !listing || code !== 'no-backup');
   const verdicts = findings.map(({ code }) => FINDINGS[code].verdict);
-  const doctorVerdicts = doctorRun?.checks.map(({ verdict }) => (verdict === 'unknown' ? verdict : 'ok')) ?? [];
-  const stores = storesOf(inventory, leadership?.role === 'standby');
+  const unchecked = doctorRun?.checks.filter(({ verdict }) => verdict === 'unknown').map(({ check, gaps }) => ({ check, gaps })) ?? [];
+  const stores = storesOf(inventory, status);
   // No finding says so before the copies are overdue, but the details show it.
   const hasFaultyCopies = stores.some(lacksCopies) || (inventory?.backups.damaged ?? 0) > 0;
   const protection = listing || backupsOff ? 'unknown' : assessment.protection.state;
-  const isRead = isKnown && stores.every(({ error }) => error === undefined);
+  const isRead = isKnown && unchecked.length === 0 && stores.every(({ error }) => error === undefined);
   return {
     name: cluster,
     configured: !isDiscovered,
@@ -62,13 +66,12 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
     ...(listing ? { listing } : {}),
     ...(backupsOff ? { backupsOff } : {}),
     protection,
-    verdict:
-      protection === 'exposed'
-        ? 'bad'
-        : worst([...verdicts, ...doctorVerdicts, hasFaultyCopies ? 'warn' : 'ok', isRead ? 'ok' : 'unknown']),
-    sinceMs: status.protectionSinceMs,
+    verdict: protection === 'exposed' ? 'bad' : worst([...verdicts, hasFaultyCopies ? 'warn' : 'ok', isRead ? 'ok' : 'unknown']),
+    sinceMs: sinceMsOf(status, protection !== 'exposed'),
     findings,
     doctorRunMs: doctorRun?.atMs,
+    nextDoctorRunMs: status.nextDoctorRunMs,
+    unchecked,
     backups: {
       ...backupsOf(inventory, drills.stores, nowMs),
       needs: status.newest?.kubernetes === undefined ? [] : describeNeeds(status.newest.kubernetes),
@@ -82,6 +85,15 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
     running: jobs.filter((job) => job.cluster === cluster && isShown(job)).map(jobOf),
     role: leadership?.role ?? (isDiscovered ? undefined : 'undecided'),
   };
+}
+
+/** The tracked state follows a tick later, and its time is then that of the opposite state. */
+function sinceMsOf({ protectionSince, inventory }: ClusterStatus, isProtected: boolean): number | undefined {
+  if (protectionSince?.inOrder !== isProtected) return undefined;
+  if (!isProtected) return protectionSince.sinceMs;
+  // The backups may have been too old while this daemon was stopped.
+  const lapses = inventory?.gaps?.recent.filter(({ ongoing, durationMs, maxAgeMs = Infinity }) => !ongoing && durationMs > maxAgeMs) ?? [];
+  return maximum([protectionSince.sinceMs, ...lapses.map(({ to }) => Date.parse(to))]);
 }
 
 /** Returns the point-in-time recovery window since the last gap, and its limits. */
@@ -109,12 +121,16 @@ function backupsOf(inventory: BackupInventory | undefined, drills: DrillStatus['
     isDrillOffline: drilled?.level === 'offline',
     verifiedMs: verified.length === 0 ? undefined : maximum(verified.map(({ atMs }) => atMs)),
     days: inventory === undefined ? [] : daysOf(inventory, drills, nowMs),
+    gaps: inventory?.gaps && { recent: inventory.gaps.recent, isComplete: inventory.gaps.isComplete },
   };
 }
 
 /** Retention removes a drill's record along with its backup, but the daemon persists the latest drills. */
-function daysOf({ days, daysKnownSinceMs = Infinity }: BackupInventory, drills: DrillStatus['stores'], nowMs: number): PageDay[] {
+function daysOf({ days, daysKnownSinceMs = Infinity, gaps }: BackupInventory, drills: DrillStatus['stores'], nowMs: number): PageDay[] {
   const byStart = new Map(days.map((day) => [day.startMs, day]));
+  // A gap that was open at the last inventory may have passed midnight since.
+  const sinceInventory = gaps?.recent.flatMap(({ ongoing, to }) => (ongoing ? daysOverlapping(Date.parse(to), nowMs) : [])) ?? [];
+  const gapDays = new Set([...(gaps?.days ?? []), ...sinceInventory]);
   const drilled = (outcome: 'sound' | 'failed'): Set<number> =>
     new Set(drills.flatMap((entry) => (entry[outcome] === undefined ? [] : [startOfDay(entry[outcome].atMs)])));
   const [succeeded, failed] = [drilled('sound'), drilled('failed')];
@@ -127,12 +143,14 @@ function daysOf({ days, daysKnownSinceMs = Infinity }: BackupInventory, drills: 
       faulty,
       proved,
       ...(backups === 0 && startMs < daysKnownSinceMs && { isUnknown: true as const }),
+      ...(gapDays.has(startMs) && { hasGap: true as const }),
       drill: failed.has(startMs) ? 'failed' : (drill ?? (succeeded.has(startMs) ? 'ok' : undefined)),
     };
   });
 }
 
-function storesOf(inventory: BackupInventory | undefined, isStandby: boolean): PageStore[] {
+function storesOf(inventory: BackupInventory | undefined, { leadership, lastBackup }: ClusterStatus): PageStore[] {
+  const isStandby = leadership?.role === 'standby';
   return (inventory?.stores ?? []).map(({ store, backups = 0, bytes = 0, newestVerifiedMs, oldestMs, rules, waiting, missing, error }) => ({
     name: store,
     backups,
@@ -144,6 +162,7 @@ function storesOf(inventory: BackupInventory | undefined, isStandby: boolean): P
     missing,
     isIdle: isStandby && inventory?.directories?.includes(store) === true,
     error: error?.message,
+    uploadError: missing > 0 ? lastBackup?.stores.find((each) => each.store === store)?.error?.message : undefined,
   }));
 }
 
@@ -196,8 +215,24 @@ function isShown({ kind, state }: JobView): boolean {
   return state === 'running' && !isMinorJob(kind) && kind !== 'record';
 }
 
-function jobOf({ kind, startedAtMs, progress }: JobView): PageJob {
+const JOB_TITLES: Partial<Record<JobKind, string>> = {
+  backup: 'taking a backup',
+  maintain: 'maintaining etcd',
+  trim: 'compacting etcd',
+  prove: 'confirming a backup with a member',
+  verify: 'verifying backups',
+  'verify-changes': 'verifying the change log',
+  drill: 'running a restore drill',
+  index: 'building the key index of a backup',
+  copy: 'copying backups to the stores that lack them',
+  deliver: 'uploading the change log',
+  join: 'merging small segments of the change log',
+};
+
+function jobOf({ kind, state, startedAtMs, progress }: JobView): PageJob {
+  // The queue names the jobs ahead. Each of them is shown with its own cluster.
+  if (state === 'queued') return { title: 'a backup waits for other jobs', sinceMs: undefined, message: undefined, progress: undefined };
   const { message, bytes, totalBytes = 0 } = progress ?? {};
   const share = bytes === undefined || totalBytes <= 0 ? undefined : Math.min(1, bytes / totalBytes);
-  return { kind, sinceMs: startedAtMs, message, progress: share };
+  return { title: JOB_TITLES[kind] ?? jobNameOf(kind), sinceMs: startedAtMs, message, progress: share };
 }

@@ -15,7 +15,7 @@ export interface Protection {
 }
 
 /** With a recent backup in another store, these only mean that one store is behind, unless it has been for too long. */
-const ONE_STORE_CODES: ReadonlySet<FindingCode> = new Set(['no-backup', 'backups-unknown', 'too-old', 'store-missing']);
+export const ONE_STORE_CODES: ReadonlySet<FindingCode> = new Set(['no-backup', 'backups-unknown', 'too-old', 'store-missing']);
 
 export function protectionOf(findings: readonly Finding[], backups: BackupFacts | undefined, nowMs: number): Protection {
   const isOnlyBehind = backups !== undefined && hasRecentCopy(backups, nowMs) && evaluateRejections(backups, nowMs).length === 0;

@@ -4,19 +4,21 @@ import type { Verdict } from '../../doctor/types.ts';
 import { capitalize, count, listText, plural, times } from '../../util/words.ts';
 import { formatBytes } from '../../util/units.ts';
 import { findingList } from './findings.ts';
-import { ago, type Content, exactly, formatSpan, html, type Html, icon, name, tableContent, VERDICT_LABELS } from './html.ts';
+import { ago, type Content, exactly, formatSpan, html, type Html, icon, name, prose, tableContent, VERDICT_LABELS } from './html.ts';
 import type { PageCluster, PageEtcd, PageJob, PageMember, PageStore } from './model.ts';
-import { isUnlisted, newestLabelOf } from './summary.ts';
-import { timeline } from './timeline.ts';
+import { isUnlisted, newestLabelOf, uncheckedText } from './summary.ts';
+import { gapList, timeline } from './timeline.ts';
 
 export interface ClusterRenderOptions {
   readonly nowMs: number;
+  readonly runbookUrl: string | undefined;
   /** The ID is unique on the page and stable across refreshes. */
   readonly id: string;
   readonly open: boolean;
 }
 
-export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: ClusterRenderOptions): Html {
+export function clusterDetails(cluster: PageCluster, options: ClusterRenderOptions): Html {
+  const { nowMs, runbookUrl, id, open } = options;
   const { verdict, findings, running, stores, etcd, configured } = cluster;
   return html`<details class="cluster" id="${id}" data-verdict="${verdict}" ${open && html` open`}>
     <summary>
@@ -25,16 +27,16 @@ export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: Cluste
       ${keyFacts(cluster, nowMs)}
     </summary>
     <div class="body" id="${id}.body">
-      ${findingList(findings, 4)}
+      ${findingList(findings, 4, runbookUrl)} ${uncheckedNote(cluster, options)}
       ${
         running.length > 0 &&
         html`<ul class="jobs">
           ${running.map((job, index) => jobItem(job, `${id}.job${index}`, nowMs))}
         </ul>`
       }
-      ${cluster.backupsOff !== true && backupSection(cluster, id, nowMs)}
+      ${cluster.backupsOff !== true && backupSection(cluster, options)}
       <div class="columns">
-        <div>${stores.length > 0 && storeTable(stores, nowMs)}${etcd?.quota && quotaSection(etcd.quota, nowMs)}</div>
+        <div>${stores.length > 0 && storeTable(stores, options)}${etcd?.quota && quotaSection(etcd.quota, nowMs)}</div>
         ${etcd !== undefined && memberSection(etcd)}${
           etcd === undefined &&
           configured &&
@@ -52,10 +54,11 @@ export function clusterDetails(cluster: PageCluster, { nowMs, id, open }: Cluste
 /** These facts are also shown while the details are collapsed. */
 function keyFacts(cluster: PageCluster, nowMs: number): Html {
   const { backups, etcd } = cluster;
-  const { newestMs, oldestMs } = backups;
+  const { newestMs, oldestMs, nextMs } = backups;
   const share = etcd?.quota?.bytes === undefined ? undefined : etcd.quota.usedBytes / etcd.quota.bytes;
   return html`<ul class="key">
     <li>${newestMs === undefined ? noBackupText(cluster) : html`backup ${ago(newestMs, nowMs)}`}</li>
+    ${nextMs !== undefined && html`<li class="next">next ${ago(nextMs, nowMs)}</li>`}
     ${oldestMs !== undefined && html`<li>history: ${formatSpan(nowMs - oldestMs)}</li>`}${share !== undefined && html`<li>${percent(share)} of ${etcd?.quota?.isAssumed === true ? 'assumed quota' : 'quota'}</li>`}
   </ul>`;
 }
@@ -67,7 +70,28 @@ function noBackupText(cluster: PageCluster): string {
   return cluster.backups.partial > 0 ? 'no complete backup' : 'no backup';
 }
 
-function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
+/** Without etcd, these checks are one more consequence. */
+function uncheckedNote(
+  { unchecked = [], findings, nextDoctorRunMs }: PageCluster,
+  { id, nowMs, runbookUrl }: ClusterRenderOptions,
+): Content {
+  if (unchecked.length === 0 || findings.some(isOutage)) return undefined;
+  const text = uncheckedText(
+    unchecked.map(({ check }) => check),
+    nextDoctorRunMs,
+    nowMs,
+  );
+  const reasons = unchecked.flatMap(({ check, gaps }) => gaps.map((gap) => html`<li>${capitalize(check)}: ${prose(gap, runbookUrl)}</li>`));
+  if (reasons.length === 0) return html`<p>${text}</p>`;
+  return html`<details class="more" id="${id}.unchecked">
+    <summary>${text}</summary>
+    <ul class="evidence">
+      ${reasons}
+    </ul>
+  </details>`;
+}
+
+function backupSection(cluster: PageCluster, { id, nowMs, runbookUrl }: ClusterRenderOptions): Html {
   const { newestMs, maxAgeMs, oldestMs, provedMs, drilledMs, verifiedMs, nextMs, needs = [], days, recoveryWindow } = cluster.backups;
   const { isDrillOffline = false } = cluster.backups;
   if (cluster.listing === true || isUnlisted(cluster))
@@ -77,7 +101,7 @@ function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
     </section>`;
   const exposed = cluster.protection === 'exposed';
   const never = 'never';
-  const windowLimits = (recoveryWindow?.limits ?? []).map((limit) => `; but ${limit.replaceAll('`', '')}`).join('');
+  const windowLimits = (recoveryWindow?.limits ?? []).map((limit) => html`; but ${prose(limit, runbookUrl)}`);
   return html`<section>
     <h4>Backups</h4>
     <dl class="facts">
@@ -91,7 +115,8 @@ function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
       ${isDrillOffline ? fact('Offline drill', at(drilledMs, nowMs), 'no etcd was started') : fact('Restore drill', at(drilledMs, nowMs) ?? never, drilledMs === undefined ? undefined : exactly(drilledMs))}
       ${keptFact(cluster)}
     </dl>
-    ${needs.length > 0 && html`<p class="note">API server encryption keys: ${needs.join('; ')}.</p>`} ${timeline(days, `${id}.days`)}
+    ${needs.length > 0 && html`<p class="note">API server encryption keys: ${prose(needs.join('; '), runbookUrl)}.</p>`}
+    ${timeline(days, `${id}.days`)} ${gapList(cluster.backups)}
   </section>`;
 }
 
@@ -117,10 +142,12 @@ function at(ms: number | undefined, nowMs: number): Html | undefined {
   return ms === undefined ? undefined : ago(ms, nowMs);
 }
 
-function storeTable(stores: readonly PageStore[], nowMs: number): Html {
-  const rows = stores.map(({ name: store, backups, bytes, newestMs, oldestMs, rules, waiting = 0, missing, isIdle = false, error }) => {
+function storeTable(stores: readonly PageStore[], { nowMs, runbookUrl }: ClusterRenderOptions): Html {
+  const rows = stores.map((each) => {
+    const { name: store, backups, bytes, newestMs, oldestMs, rules, waiting = 0, missing, isIdle = false, error, uploadError } = each;
     const lack = missing > 0 && `missing ${count(missing, 'copy', 'copies')}`;
-    const problem = error === undefined ? !isIdle && lack : error || 'cannot be read';
+    const explainedLack = lack && (uploadError === undefined ? lack : `${lack}: ${uploadError}`);
+    const problem = error === undefined ? !isIdle && explainedLack : error || 'cannot be read';
     const idle = isIdle && lack && html`<small>${lack}, because another host takes the backups</small>`;
     const history = oldestMs !== undefined && html`, oldest ${ago(oldestMs, nowMs)}`;
     const retention =
@@ -128,7 +155,7 @@ function storeTable(stores: readonly PageStore[], nowMs: number): Html {
     const isListed = error === undefined;
     const none = isListed ? 'none' : '–';
     return html`<tr>
-      <th scope="row">${name(store)}${retention}${idle}${problem && html`<small class="problem">${problem}</small>`}</th>
+      <th scope="row">${name(store)}${retention}${idle}${problem && html`<small class="problem">${prose(problem, runbookUrl)}</small>`}</th>
       <td>${isListed ? backups : '–'}</td>
       <td>${isListed ? formatBytes(bytes) : '–'}</td>
       <td>${newestMs === undefined ? none : ago(newestMs, nowMs)}</td>
@@ -144,12 +171,12 @@ function storeTable(stores: readonly PageStore[], nowMs: number): Html {
   </section>`;
 }
 
-function jobItem({ kind, sinceMs, message, progress }: PageJob, id: string, nowMs: number): Html {
+function jobItem({ title, sinceMs, message, progress }: PageJob, id: string, nowMs: number): Html {
   const done = progress === undefined ? undefined : Math.round(progress * 100);
   return html`<li>
     <p id="${id}">
-      <strong>${capitalize(kind)}</strong
-      >${message !== undefined && html` ${message}`}${done !== undefined && html` <b>${done} %</b>`}${sinceMs !== undefined && html` <small>started ${ago(sinceMs, nowMs)}</small>`}
+      <strong>${capitalize(title)}</strong
+      >${message !== undefined && html`: ${prose(message)}`}${done !== undefined && html` <b>${done} %</b>`}${sinceMs !== undefined && html` <small>started ${ago(sinceMs, nowMs)}</small>`}
     </p>
     <progress aria-labelledby="${id}" max="100" ${done !== undefined && html` value="${done}"`}></progress>
   </li>`;
@@ -186,7 +213,7 @@ function memberTable(members: readonly PageMember[]): Html {
     const { role, version, dbSize, dbSizeInUse, error } = member;
     const size = dbSize === undefined ? '–' : formatBytes(dbSize);
     return html`<tr class="${role}">
-      <th scope="row">${name(member.name)}${error !== undefined && html`<small class="problem">${error}</small>`}</th>
+      <th scope="row">${name(member.name)}${error !== undefined && html`<small class="problem">${prose(error)}</small>`}</th>
       <td class="role">${role}</td>
       <td>${version ?? '–'}</td>
       <td>${size}${dbSizeInUse !== undefined && html`<small>${formatBytes(dbSizeInUse)} used</small>`}</td>
@@ -213,7 +240,8 @@ function quotaSection({ usedBytes, bytes, isAssumed, reachedMs }: NonNullable<Pa
     reachedMs !== undefined &&
     html`<p class="note">Full in ${formatSpan(reachedMs - nowMs)} at the current growth rate: ${exactly(reachedMs)}.</p>`;
   const assumption =
-    isAssumed === true && html`<p class="note">The quota is assumed, because etcd does not report it. Set maintenance.quota.</p>`;
+    isAssumed === true &&
+    html`<p class="note">The quota is assumed, because etcd does not report it. Set <code>maintenance.quota</code>.</p>`;
   return html`<section class="quota">
     <h4>Database size</h4>
     <p><strong>${percent(share)}</strong> of the quota used: ${formatBytes(usedBytes)} of ${formatBytes(bytes)}</p>

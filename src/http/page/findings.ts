@@ -4,14 +4,14 @@ import { findingTextOf } from '../../telemetry/findings/findings.ts';
 import { capitalize } from '../../util/words.ts';
 import { commands, html, type Html, icon, prose, VERDICT_LABELS } from './html.ts';
 
-export function findingList(findings: readonly Finding[], level: 3 | 4): Html | undefined {
+export function findingList(findings: readonly Finding[], level: 3 | 4, runbookUrl: string | undefined): Html | undefined {
   if (findings.length === 0) return undefined;
   return html`<ul class="findings">
-    ${findings.map((finding) => findingItem(finding, level))}
+    ${findings.map((finding) => findingItem(finding, level, runbookUrl))}
   </ul>`;
 }
 
-function findingItem(finding: Finding, level: 3 | 4): Html {
+function findingItem(finding: Finding, level: 3 | 4, runbookUrl: string | undefined): Html {
   const { subject, measured, evidence = [], remedy, steps = [] } = finding;
   const { verdict, title, why, act } = findingTextOf(finding);
   const heading = html`${capitalize(title)}<span class="hidden"> (${VERDICT_LABELS[verdict]})</span>`;
@@ -19,15 +19,15 @@ function findingItem(finding: Finding, level: 3 | 4): Html {
     ${icon(verdict)}
     <div>
       ${level === 3 ? html`<h3>${heading}</h3>` : html`<h4>${heading}</h4>`}
-      ${measured !== '' && html`<p class="measured">${subject !== undefined && !measured.includes(subject) && html`<bdi>${subject}</bdi>: `}${sentenceOf(measured)}</p>`}
+      ${measured !== '' && html`<p class="measured">${subject !== undefined && !measured.includes(subject) && html`<bdi>${subject}</bdi>: `}${prose(sentenceOf(measured), runbookUrl)}</p>`}
       <p class="why">${prose(why)}</p>
       ${
         evidence.length > 0 &&
         html`<ul class="evidence">
-          ${evidence.map((line) => html`<li>${sentenceOf(line)}</li>`)}
+          ${evidence.map((line) => html`<li>${prose(sentenceOf(line), runbookUrl)}</li>`)}
         </ul>`
       }
-      <p class="act">${prose(sentenceOf(remedy ?? act))}</p>
+      <p class="act">${prose(sentenceOf(remedy ?? act), runbookUrl)}</p>
       ${stepList(steps)}
     </div>
   </li>`;

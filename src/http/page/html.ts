@@ -74,12 +74,21 @@ export function name(text: string): Html {
   return html`<bdi>${text}</bdi>`;
 }
 
-/** Renders sentences with commands in backticks, as the finding definitions have them. */
-export function prose(text: string): Html {
+/** Matches a path of the manual, such as `docs/guides/restore.md#files`, but not the end of a longer path. */
+const MANUAL_PATH = /(?<![\w./-])(docs\/(?:guides|reference|tutorials)\/[a-z0-9-]+\.md(?:#[a-z0-9-]+)?)/;
+
+/** Renders sentences with commands in backticks, as the finding definitions have them, and links the paths of the manual. */
+export function prose(text: string, runbookUrl?: string): Html {
   const parts = text.split('`');
+  const withLinks = (part: string): Content =>
+    part.split(MANUAL_PATH).map((piece, index) => (index % 2 === 0 ? piece : manualLink(piece, runbookUrl)));
   // An unpaired backtick is literal text.
-  if (parts.length % 2 === 0) return html`${text}`;
-  return html`${parts.map((part, index) => (index % 2 === 0 ? part : html`<code>${part}</code>`))}`;
+  if (parts.length % 2 === 0) return html`${withLinks(text)}`;
+  return html`${parts.map((part, index) => (index % 2 === 0 ? withLinks(part) : html`<code>${part}</code>`))}`;
+}
+
+function manualLink(path: string, runbookUrl: string | undefined): Content {
+  return runbookUrl === undefined ? path : html`<a href="${runbookUrl}${path.slice('docs'.length)}">${path}</a>`;
 }
 
 /** Renders commands to copy, preserving their lines. A narrow page wraps them at spaces, not after the hyphens of an option. */

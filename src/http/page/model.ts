@@ -1,7 +1,8 @@
 /** The data of the status page. The daemon fills it in from state that it already has, so a request never calls etcd or a store. */
 import type { RunDay } from '../../runs/day.ts';
 import type { ProtectionState } from '../../doctor/assessment/protection.ts';
-import type { Finding, Verdict } from '../../doctor/types.ts';
+import type { CheckReport, Finding, Verdict } from '../../doctor/types.ts';
+import type { RecordedGaps } from '../../runs/read-timeline.ts';
 
 /** Times are in milliseconds since the Unix epoch. */
 export interface PageModel {
@@ -9,6 +10,8 @@ export interface PageModel {
   readonly nowMs: number;
   /** Set by `withoutDetails`. */
   readonly reduced?: true;
+  /** The address of a copy of the `docs` directory. */
+  readonly runbookUrl?: string | undefined;
   /** Findings about the daemon itself. */
   readonly findings: readonly Finding[];
   /** The configured clusters come first, followed by other clusters found in the stores. */
@@ -38,6 +41,9 @@ export interface PageCluster {
   /** Sorted by severity, worst first. */
   readonly findings: readonly Finding[];
   readonly doctorRunMs: number | undefined;
+  readonly nextDoctorRunMs?: number | undefined;
+  /** The checks of the last doctor run that have no result. */
+  readonly unchecked?: readonly Pick<CheckReport, 'check' | 'gaps'>[];
   readonly backups: {
     /** The time of the newest verified backup that all of its stores have. */
     readonly newestMs: number | undefined;
@@ -62,6 +68,8 @@ export interface PageCluster {
     readonly partial: number;
     readonly damaged: number;
     readonly days: readonly PageDay[];
+    /** Undefined if the record of runs was not read. */
+    readonly gaps?: Omit<RecordedGaps, 'days'> | undefined;
   };
   readonly stores: readonly PageStore[];
   /** Undefined if etcd does not respond, or the cluster is not configured. */
@@ -75,6 +83,8 @@ export interface PageCluster {
 export interface PageDay extends RunDay {
   /** The day has no known backup, but the record does not cover it, or was not read. */
   readonly isUnknown?: true;
+  /** A part of the day is in one of the gaps of `report`. */
+  readonly hasGap?: true;
 }
 
 export interface PageStore {
@@ -92,6 +102,8 @@ export interface PageStore {
   readonly isIdle?: boolean | undefined;
   /** An empty string means that there is an error, but the page must not show it. */
   readonly error: string | undefined;
+  /** Why the store did not get the last backup, as long as it lacks it. */
+  readonly uploadError?: string | undefined;
 }
 
 export interface PageEtcd {
@@ -122,8 +134,8 @@ export interface PageMember {
 }
 
 export interface PageJob {
-  /** The job kind, such as `backup` or `defrag`. */
-  readonly kind: string;
+  /** What the job does, such as `taking a backup`. */
+  readonly title: string;
   readonly sinceMs: number | undefined;
   readonly message: string | undefined;
   /** The progress, from 0 to 1. */

@@ -1,5 +1,5 @@
 import { gunzipSync } from 'node:zlib';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { manualClock } from '../../../test/support/manual-clock.ts';
 import { troubled } from '../../../test/support/page-models.ts';
 import { acceptedHosts, probeRoutes } from '../routes.ts';
@@ -39,6 +39,18 @@ test.each(['', 'br', 'gzip;q=0', 'gzip; q=0.0, br'])('a client that accepts "%s"
   const { headers, body } = await routes().get({ 'accept-encoding': encoding });
   expect(headers).not.toHaveProperty('Content-Encoding');
   expect(String(body)).toMatch(/^<!doctype html>/);
+});
+
+test('a hidden tab does not count as a viewer, for whom the daemon probes more often', async () => {
+  const onPageViewed = vi.fn<() => void>();
+  const source = { ready: () => PROTECTED, metrics: () => Promise.reject(new Error('unused')), page: troubled, onPageViewed };
+  const handler = probeRoutes(source, { hosts: acceptedHosts('', []), details: true });
+  const get = async (query: string) =>
+    handler({ method: 'GET', path: '/', query: new URLSearchParams(query), headers: { host: 'localhost' } });
+  expect((await get('hidden')).status).toBe(200);
+  expect(onPageViewed).not.toHaveBeenCalled();
+  await get('');
+  expect(onPageViewed).toHaveBeenCalledOnce();
 });
 
 test('the page may load nothing, and runs only its own script', async () => {

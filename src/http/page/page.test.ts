@@ -144,6 +144,31 @@ test('times are relative, with the exact time next to them', () => {
   expect(page).toContain('2026-05-19 14:32:08 UTC');
 });
 
+test('each collapsed cluster shows its next backup', () => {
+  const rows = renderPage(large()).match(/<li class="next">next <time[^>]*>in 3 h 28 min</g);
+  expect(rows).toHaveLength(20);
+});
+
+test('an age below a minute has one bound', () => {
+  expect(renderPage(modelOf([clusterOf('a', {}, 5_000), clusterOf('b', {}, 9_000)]))).toContain('<dd>&lt; 1 min old');
+});
+
+test('commands in backticks are code wherever they appear, and paths of the manual are links if its address is known', () => {
+  const text = 'run `etcd-warden doctor`: docs/guides/restore.md#files, not /srv/docs/guides/a.md';
+  const healthy = clusterOf('prod');
+  const cluster = clusterOf('prod', {
+    findings: [{ code: 'too-old', measured: text, evidence: [text], remedy: text }],
+    stores: [{ ...healthy.stores[0]!, error: text }],
+    running: [{ title: 'taking a backup', sinceMs: NOW, message: text, progress: undefined }],
+    backups: { ...healthy.backups, needs: [text] },
+  });
+  const mainOf = (part: Partial<PageModel>): string => /<main>.*<\/main>/s.exec(renderPage(modelOf([cluster], part)))![0];
+  expect(mainOf({})).not.toMatch(/`|href="http/);
+  const linked = mainOf({ runbookUrl: 'https://wiki.example/"docs' });
+  expect(linked).toContain('<a href="https://wiki.example/&quot;docs/guides/restore.md#files">docs/guides/restore.md#files</a>');
+  expect(linked).not.toContain('a.md</a>');
+});
+
 test('out-of-range times do not break the page', () => {
   const { backups } = clusterOf('prod');
   expect(

@@ -6,12 +6,26 @@ import type { Verdict } from '../../doctor/types.ts';
 import { findingTextOf } from '../../telemetry/findings/findings.ts';
 import { maximum, minimum } from '../../util/values.ts';
 import { count, plural } from '../../util/words.ts';
-import { formatBytes } from '../../util/units.ts';
+import { formatBytes, MINUTE_MS } from '../../util/units.ts';
 import type { Request } from '../listener.ts';
 import type { HttpResponse } from '../response.ts';
 import { clusterDetails, fact } from './cluster.ts';
 import { findingList } from './findings.ts';
-import { ago, constant, exactly, favicon, formatSpan, html, type Html, icon, name, SYMBOLS, tableContent, VERDICT_LABELS } from './html.ts';
+import {
+  ago,
+  constant,
+  exactly,
+  favicon,
+  formatSpan,
+  html,
+  type Html,
+  icon,
+  name,
+  prose,
+  SYMBOLS,
+  tableContent,
+  VERDICT_LABELS,
+} from './html.ts';
 import type { PageCluster, PageModel } from './model.ts';
 import { SCRIPT } from './script.ts';
 import { STYLES } from './styles.ts';
@@ -76,7 +90,7 @@ const MAX_DETAILED_CLUSTERS = 20;
 const MAX_DETAILED_PROBLEMS = 10;
 
 export function renderPage(model: PageModel): string {
-  const { nowMs, version, findings, reduced, dismissed = [] } = model;
+  const { nowMs, version, findings, reduced, runbookUrl, dismissed = [] } = model;
   const entries = model.clusters.map((cluster, index) => ({ cluster, id: idOf(cluster, index) }));
   const sorted = entries.toSorted((a, b) => VERDICT_ORDER.indexOf(a.cluster.verdict) - VERDICT_ORDER.indexOf(b.cluster.verdict));
   const { verdict, headline, detail } = summarize(model);
@@ -85,7 +99,7 @@ export function renderPage(model: PageModel): string {
   const isDetailed = (each: ClusterEntry): boolean => isShort || each.cluster.configured || problems.includes(each);
   const details = ({ cluster, id }: ClusterEntry): Html => {
     const open = cluster.verdict === 'bad' || cluster.verdict === 'warn' || sorted.length <= MAX_EXPANDED_CLUSTERS;
-    return clusterDetails(cluster, { nowMs, id, open });
+    return clusterDetails(cluster, { nowMs, runbookUrl, id, open });
   };
   const section = (heading: string, some: readonly ClusterEntry[]): Html | undefined => {
     if (some.length === 0) return undefined;
@@ -115,12 +129,11 @@ export function renderPage(model: PageModel): string {
           <p class="as-of">As of ${exactly(nowMs, 'seconds')}</p>
         </header>
         <main>
-          <p id="lost" role="alert" hidden></p>
           <section class="glance ${verdict}" aria-labelledby="headline">
             ${icon(verdict)}
             <div class="headline">
               <div role="status"><h1 id="headline">${headline}</h1></div>
-              ${detail !== undefined && html`<p>${detail}</p>`}
+              <p id="detail">${detail !== undefined && prose(detail, runbookUrl)}</p>
             </div>
             ${summaryFacts(model)}
           </section>
@@ -128,7 +141,7 @@ export function renderPage(model: PageModel): string {
             findings.length > 0 &&
             html`<section class="daemon">
               <h2>This daemon</h2>
-              ${findingList(findings, 3)}
+              ${findingList(findings, 3, runbookUrl)}
             </section>`
           }
           ${sorted.length > MAX_EXPANDED_CLUSTERS && overview(sorted, sorted.filter(isDetailed))}
@@ -168,18 +181,30 @@ function summaryFacts({ clusters: all, nowMs }: PageModel): Html | undefined {
   const oldest = worstOf(known, ({ backups }) => backups.newestMs, minimum)!;
   const reach = worstOf(known, ({ backups }) => backups.oldestMs, maximum);
   const broken = evaluated.filter(({ protection }) => protection === 'exposed');
-  const since = worstOf(broken.length > 0 ? broken : evaluated, ({ sinceMs }) => sinceMs, broken.length > 0 ? minimum : maximum);
+  const timed = broken.length > 0 ? broken : evaluated;
+  // A cluster without a time has just changed its state.
+  const isTimed = timed.every(({ sinceMs, configured, watched }) => sinceMs !== undefined || !(configured || watched));
+  const since = isTimed ? worstOf(timed, ({ sinceMs }) => sinceMs, broken.length > 0 ? minimum : maximum) : undefined;
   const drilled = evaluated.every(({ backups }) => backups.drilledMs !== undefined && backups.isDrillOffline !== true)
     ? worstOf(evaluated, ({ backups }) => backups.drilledMs, minimum)
     : undefined;
   const newest = newestLabelOf(known);
   const isDoubtful = broken.length === 0 && evaluated.some(({ protection }) => protection === 'limited');
   return html`<dl>
-    ${several ? fact(`${newest} backups`, html`up to ${formatSpan(nowMs - oldest)} old`, exactly(oldest)) : fact(`${newest} backup`, ago(oldest, nowMs), exactly(oldest))}
+    ${several ? fact(`${newest} backups`, upTo(nowMs - oldest), exactly(oldest)) : fact(`${newest} backup`, ago(oldest, nowMs), exactly(oldest))}
     ${since !== undefined && !isDoubtful && fact(broken.length > 0 ? 'Unprotected for' : 'Protected for', formatSpan(nowMs - since), html`since ${exactly(since)}`)}
-    ${reach !== undefined && fact('Backup history', html`${several && 'at least '}${formatSpan(nowMs - reach)}`, exactly(reach))}
-    ${drilled !== undefined && fact(several ? 'Restore drills' : 'Last restore drill', several ? html`up to ${formatSpan(nowMs - drilled)} old` : ago(drilled, nowMs), exactly(drilled))}
+    ${reach !== undefined && fact('Backup history', several ? atLeast(nowMs - reach) : formatSpan(nowMs - reach), exactly(reach))}
+    ${drilled !== undefined && fact(several ? 'Restore drills' : 'Last restore drill', several ? upTo(nowMs - drilled) : ago(drilled, nowMs), exactly(drilled))}
   </dl>`;
+}
+
+/** `< 1 min` is an upper bound already. */
+function upTo(ageMs: number): string {
+  return `${ageMs < MINUTE_MS ? '' : 'up to '}${formatSpan(ageMs)} old`;
+}
+
+function atLeast(spanMs: number): string {
+  return `${spanMs < MINUTE_MS ? '' : 'at least '}${formatSpan(spanMs)}`;
 }
 
 function worstOf(

@@ -1,3 +1,5 @@
+import { favicon } from './html.ts';
+
 /**
  * Keeps an open page up to date. It changes only what differs, which preserves the scroll position, focus, text
  * selection and expanded details. Without the script the page still works, and shows the state at load time.
@@ -6,41 +8,63 @@ export const SCRIPT = String.raw`
 'use strict';
 (() => {
   const REFRESH_INTERVAL_MS = 10000;
+  const HIDDEN_REFRESH_INTERVAL_MS = 30000;
   const FETCH_TIMEOUT_MS = 8000;
-  const lost = document.getElementById('lost');
+  /** A browser may delay the timers of a hidden tab to one a minute. */
+  const MAX_AGE_MS = 120000;
   let timer;
   let fetching = false;
+  let updatedMs = Date.now();
 
   async function refresh() {
     clearTimeout(timer);
-    if (fetching || document.hidden) return;
+    if (fetching) return;
     fetching = true;
+    // The host has slept, and the network may take a while.
+    if (Date.now() - updatedMs > MAX_AGE_MS && !isStale()) showPaused();
     try {
-      const response = await fetch(location.pathname, { cache: 'no-store', signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) });
+      const url = location.pathname + (document.hidden ? '?hidden' : '');
+      const response = await fetch(url, { cache: 'no-store', signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) });
       if (!response.ok) throw new Error('status ' + response.status);
       update(new DOMParser().parseFromString(await response.text(), 'text/html'));
+      updatedMs = Date.now();
     } catch {
-      showDisconnected();
+      showStale('etcd-warden does not respond', 'Check the daemon, and your connection to it.');
     }
     fetching = false;
-    timer = setTimeout(refresh, REFRESH_INTERVAL_MS);
+    timer = setTimeout(refresh, document.hidden ? HIDDEN_REFRESH_INTERVAL_MS : REFRESH_INTERVAL_MS);
   }
 
-  /** A stale page must not look current. */
-  function showDisconnected() {
-    if (!lost.hidden) return;
-    const asOf = document.querySelector('.as-of time').textContent;
-    document.documentElement.classList.add('lost');
-    document.title = 'No response – etcd-warden';
-    lost.textContent = 'etcd-warden does not respond. This page shows the state as of ' + asOf + '.';
-    lost.hidden = false;
-    for (const time of document.querySelectorAll('time[title]')) time.textContent = time.title;
+  function isStale() {
+    return document.documentElement.classList.contains('stale');
+  }
+
+  function showPaused() {
+    showStale('This page is out of date', 'The browser has paused it.');
+  }
+
+  /** Nothing on a stale page may look current. The next update undoes all of this. */
+  function showStale(headline, advice) {
+    const all = (selector) => document.querySelectorAll(selector);
+    const detail = advice + ' Below is the state of ' + document.querySelector('.as-of time').textContent + '.';
+    // A screen reader would announce each change.
+    if (document.getElementById('headline').textContent === headline) return;
+    document.title = headline;
+    document.querySelector('link').href = '${favicon('unknown')}';
+    document.querySelector('.glance').className = 'glance unknown';
+    document.getElementById('headline').textContent = headline;
+    document.getElementById('detail').textContent = detail;
+    if (isStale()) return;
+    document.documentElement.classList.add('stale');
+    for (const use of all('.icon use')) use.setAttribute('href', '#unknown');
+    for (const label of all('.verdict')) label.textContent = 'was ' + label.textContent;
+    for (const time of all('time[title]')) time.textContent = time.title;
   }
 
   function update(next) {
-    document.documentElement.classList.remove('lost');
+    document.documentElement.classList.remove('stale');
     const focused = document.activeElement;
-    const anchor = [...document.querySelectorAll('details')].find((element) => element.getBoundingClientRect().bottom > 0);
+    const anchor = [...document.querySelectorAll('.cluster')].find((element) => element.getBoundingClientRect().bottom > 0);
     const top = anchor && scrollY > 0 ? anchor.getBoundingClientRect().top : undefined;
     document.title = next.title;
     merge(document.querySelector('link'), next.querySelector('link'));
@@ -91,6 +115,9 @@ export const SCRIPT = String.raw`
 
   addEventListener('hashchange', reveal);
   document.addEventListener('visibilitychange', refresh);
+  // A frozen tab runs no timers, but still shows its icon.
+  document.addEventListener('freeze', showPaused);
+  document.addEventListener('resume', refresh);
   addEventListener('pageshow', (event) => event.persisted && refresh());
   reveal();
   // A copy from the browser cache is already stale.

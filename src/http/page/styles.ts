@@ -48,13 +48,10 @@ header, footer { display: flex; flex-wrap: wrap; justify-content: space-between;
 .brand { font-weight: 650; color: var(--ink); }
 footer { display: block; padding-top: 2rem; }
 
-#lost { background: var(--ink); color: var(--page); font-weight: 600; padding: .875rem 1.25rem; border-radius: .75rem; margin-bottom: .75rem; }
-.lost .glance, .lost nav, .lost .cluster, .lost .findings { filter: grayscale(1); }
-
 .glance { display: grid; grid-template-columns: auto 1fr; align-items: center; gap: 1.25rem 1.25rem; padding: clamp(1.25rem, 3vw, 2rem); border-radius: 1rem; background: var(--card); }
 .glance > .icon { width: clamp(2.75rem, 7vw, 4rem); height: clamp(2.75rem, 7vw, 4rem); }
 .glance h1 { font-size: clamp(1.5rem, 4.4vw, 2.5rem); line-height: 1.15; font-weight: 700; letter-spacing: -.02em; text-wrap: balance; }
-.glance .headline p { margin-top: .375rem; font-size: 1.0625rem; }
+.glance .headline p { margin-top: .375rem; font-size: 1.0625rem; } #detail:empty { display: none; }
 .glance dl { grid-column: 1 / -1; display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 8.5rem), 1fr)); gap: 1rem 1.5rem; }
 .glance dd { font-size: 1.25rem; font-weight: 650; line-height: 1.3; }
 .glance.ok { --hole: var(--ok-back); background: var(--hole); } .glance.warn { --hole: var(--warn-back); background: var(--hole); }
@@ -62,6 +59,12 @@ footer { display: block; padding-top: 2rem; }
 .glance.bad .icon { color: #fff; } .glance.bad small, .glance.bad dt { color: #ffdedb; }
 dt { font-size: .8125rem; color: var(--soft); }
 .glance.ok dt, .glance.ok small, .glance.warn dt, .glance.warn small { color: var(--ink); opacity: .8; }
+
+.stale .glance { --hole: var(--ink); position: sticky; top: 0; z-index: 1; gap: 1rem; padding: 1rem 1.25rem; background: var(--ink); color: var(--page); }
+.stale .glance > .icon { width: 2.5rem; height: 2.5rem; color: inherit; } .stale .glance h1 { font-size: clamp(1.25rem, 4vw, 2rem); }
+.stale .glance dl, .stale nav, .stale .jobs, .stale .next { display: none; }
+.stale main > :not(.glance) { filter: grayscale(1); } .stale .icon, .stale .verdict { color: var(--unknown); }
+.stale .body { scroll-margin-top: 12rem; }
 
 h2 { font-size: 1.125rem; margin: 2rem 0 .75rem; }
 nav { margin-top: 1.5rem; }
@@ -72,10 +75,10 @@ nav a:hover { text-decoration: underline; }
 nav a.bad { background: var(--bad-back); font-weight: 650; } nav a.warn { background: var(--warn-back); }
 
 .cluster { background: var(--card); border-radius: .75rem; margin-bottom: .625rem; }
-summary { display: flex; flex-wrap: wrap; align-items: center; gap: .25rem .75rem; padding: .875rem 1.25rem; cursor: pointer; list-style: none; border-radius: .75rem; }
-summary::-webkit-details-marker { display: none; }
-summary::after { content: ""; width: .5rem; height: .5rem; border: solid var(--soft); border-width: 0 2px 2px 0; transform: rotate(45deg) translate(-2px, -2px); }
-[open] > summary::after { transform: rotate(-135deg) translate(-2px, -2px); }
+.cluster > summary { display: flex; flex-wrap: wrap; align-items: center; gap: .25rem .75rem; padding: .875rem 1.25rem; cursor: pointer; list-style: none; border-radius: .75rem; }
+.cluster > summary::-webkit-details-marker { display: none; }
+.cluster > summary::after { content: ""; width: .5rem; height: .5rem; border: solid var(--soft); border-width: 0 2px 2px 0; transform: rotate(45deg) translate(-2px, -2px); }
+.cluster[open] > summary::after { transform: rotate(-135deg) translate(-2px, -2px); }
 summary h3 { font-size: 1.125rem; flex: 1 1 8rem; }
 .verdict { font-size: .8125rem; font-weight: 600; margin-left: .375rem; color: var(--unknown); white-space: nowrap; }
 .verdict.ok { color: var(--ok); } .verdict.warn { color: var(--warn); } .verdict.bad { color: var(--bad); }
@@ -103,6 +106,7 @@ h4, caption { font-size: .9375rem; font-weight: 650; text-align: left; margin: 0
 .timeline { margin-top: 1.125rem; }
 .timeline > svg { display: block; width: 100%; height: 3rem; }
 .proved { fill: var(--ok); } .plain { fill: var(--ok-soft); } .faulty { fill: var(--warn-fill); } .none { fill: var(--soft); opacity: .55; } .unread { fill: var(--soft); opacity: .15; }
+.gap { fill: var(--bad); } .gaps { font-size: .875rem; margin-top: .75rem; } .gaps h5 { font-size: inherit; margin: 0; }
 .timeline .ok { fill: var(--link); } .timeline .failed { fill: var(--bad); }
 .axis { display: grid; grid-template-columns: repeat(3, 1fr) auto; font-size: .75rem; color: var(--soft); padding-top: .25rem; }
 .axis span:last-child { margin-left: -4rem; text-align: right; }
@@ -131,7 +135,7 @@ section > .many { display: block; overflow-x: auto; }
 progress { display: block; width: 100%; height: .5rem; margin-top: .25rem; accent-color: var(--link); }
 
 @media (max-width: 40rem) {
-  summary { padding: .875rem 1rem; } .body { padding: .25rem 1rem 1rem; }
+  .cluster > summary { padding: .875rem 1rem; } .body { padding: .25rem 1rem 1rem; }
   summary .key { order: 1; flex-basis: 100%; padding-left: 2rem; }
   .findings > li { padding: .875rem; gap: .625rem; }
 }
@@ -142,7 +146,7 @@ progress { display: block; width: 100%; height: .5rem; margin-top: .25rem; accen
   .glance, .findings > li, .cluster { --hole: #fff !important; border: 1px solid #999; background: #fff !important; color: #000 !important; }
   .glance, .findings > li, section section, tr { break-inside: avoid-page; } h2 { break-after: avoid-page; }
   .glance.bad .icon { color: var(--bad); } .glance.bad small, .glance.bad dt { color: #444; }
-  nav, summary::after { display: none; }
+  nav, .cluster > summary::after { display: none; }
   details::details-content { content-visibility: visible; display: block; height: auto; }
   svg { print-color-adjust: exact; }
 }

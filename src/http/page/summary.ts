@@ -1,11 +1,13 @@
 /** The summary at the top of the page: is everything protected? */
 import { isOutage } from '../../doctor/assessment/outage.ts';
-import { restoreDangerOf } from '../../doctor/assessment/protection.ts';
+import { ONE_STORE_CODES, restoreDangerOf } from '../../doctor/assessment/protection.ts';
 import { verdictOf, worst } from '../../doctor/report.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS, findingTextOf } from '../../telemetry/findings/findings.ts';
+import { maximum } from '../../util/values.ts';
 import { capitalize, listText, plural } from '../../util/words.ts';
+import { formatRelative } from './html.ts';
 import type { PageCluster, PageModel, PageStore } from './model.ts';
 
 export interface PageSummary {
@@ -28,7 +30,7 @@ export function summarize(model: PageModel): PageSummary {
   return { ...summary, verdict: worst([summary.verdict, pending, ...ofDaemon, ...model.clusters.map(({ verdict }) => verdict)]) };
 }
 
-function explain({ clusters, findings, starting = false, watching = false }: PageModel): PageSummary {
+function explain({ nowMs, clusters, findings, starting = false, watching = false }: PageModel): PageSummary {
   const broken = findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
   if (broken !== undefined) return { verdict: 'bad', headline: capitalize(findingTextOf(broken).title), detail: findingTextOf(broken).why };
   if (clusters.length === 0) {
@@ -36,23 +38,26 @@ function explain({ clusters, findings, starting = false, watching = false }: Pag
     return { verdict: 'unknown', headline: watching ? 'No backups found yet' : 'No cluster is configured', detail: undefined };
   }
 
-  const { exposed = [], unlisted = [], unknown = [], limited = [], protected: safe = [], off = [] } = Object.groupBy(clusters, groupOf);
+  const groups = Object.groupBy(clusters, (cluster) => groupOf(cluster, nowMs));
+  const { exposed = [], unlisted = [], unknown = [], limited = [], protected: safe = [], off = [], 'store-behind': oneStore = [] } = groups;
   if (exposed.length > 0) {
     return { verdict: 'bad', headline: `${subject(exposed, clusters)} not protected`, detail: reasonOf(exposed) };
   }
   if (unlisted.length > 0)
     return { verdict: 'bad', headline: `The backups of ${namesOf(unlisted)} cannot be listed`, detail: FINDINGS['backups-unknown'].why };
-  const unhealthy = clusters.filter(({ verdict }) => verdict === 'bad');
+  const unhealthy = clusters.filter((cluster) => cluster.verdict === 'bad' && !oneStore.includes(cluster));
   const offText = off.length === 0 ? undefined : `Backups are off for ${namesOf(off)}.`;
   const unknownText = unknown.length === 0 ? undefined : `The state of ${namesOf(unknown)} is not known yet.`;
   if (unhealthy.length > 0) {
     const detail = backupProblemsText(clusters) ?? unknownText ?? offText ?? backupsDetail(unhealthy);
     return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail };
   }
+  if (oneStore.some(({ verdict }) => verdict === 'bad')) return summarizeStores(oneStore, clusters);
   if (unknown.length > 0) return { verdict: 'unknown', headline: 'Listing backups', detail: unknownText };
   if (limited.length > 0) return summarizeLimits(limited);
   const failing = clusters.filter(({ findings: own }) => own.some(({ code }) => code === 'backup-failed'));
   if (failing.length > 0) return summarizeFailures(failing);
+  if (oneStore.length > 0) return summarizeStores(oneStore, clusters);
   const unprobed = off.filter(({ verdict, etcd }) => verdict === 'unknown' && etcd === undefined);
   if (unprobed.length > 0) return { verdict: 'unknown', headline: `The state of ${namesOf(unprobed)} is not known yet`, detail: offText };
   const headline = safe.length > 0 ? `${subject(safe, clusters)} protected` : `${subject(off, clusters)} available`;
@@ -62,14 +67,60 @@ function explain({ clusters, findings, starting = false, watching = false }: Pag
   if (warned.length > 0 || findings.length > 0)
     return { verdict: 'warn', headline, detail: `Check ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
   const unchecked = clusters.filter(({ verdict }) => verdict === 'unknown');
-  if (unchecked.length > 0) return { verdict: 'unknown', headline, detail: `Some checks of ${namesOf(unchecked)} have no result.` };
+  if (unchecked.length > 0) return { verdict: 'unknown', headline, detail: uncheckedDetail(unchecked, nowMs) };
   return { verdict: 'ok', headline, detail: starting ? 'Other clusters are still starting.' : offText };
 }
 
-/** Two causes have a headline of their own. */
-function groupOf(cluster: PageCluster): PageCluster['protection'] | 'off' | 'unlisted' {
+/** Three causes have a headline of their own. */
+function groupOf(cluster: PageCluster, nowMs: number): PageCluster['protection'] | 'off' | 'unlisted' | 'store-behind' {
   if (cluster.backupsOff === true) return 'off';
+  if (isOnlyStoreBehind(cluster, nowMs)) return 'store-behind';
   return isUnlisted(cluster) ? 'unlisted' : cluster.protection;
+}
+
+/** Whether a store is away or lacks backups, another one still gets them, and nothing else is urgent. */
+function isOnlyStoreBehind({ verdict, stores, findings, backups: { maxAgeMs = Infinity } }: PageCluster, nowMs: number): boolean {
+  const hasRecentBackup = ({ newestMs }: PageStore): boolean => newestMs !== undefined && nowMs - newestMs <= maxAgeMs;
+  const isUrgent = (finding: Finding): boolean =>
+    verdictOf(finding) === 'bad' || restoreDangerOf(finding) !== 'no' || finding.code === 'backup-failed';
+  const hasOtherProblem = findings.some((finding) => isUrgent(finding) && !ONE_STORE_CODES.has(finding.code));
+  const hasWorkingStore = stores.some((store) => !isBehind(store) && hasRecentBackup(store));
+  return verdict !== 'unknown' && stores.some(isBehind) && hasWorkingStore && !hasOtherProblem;
+}
+
+function isBehind(store: PageStore): boolean {
+  return store.error !== undefined || lacksCopies(store);
+}
+
+function summarizeStores(affected: readonly PageCluster[], all: readonly PageCluster[]): PageSummary {
+  const stores = affected.flatMap((cluster) => cluster.stores);
+  const distinctNames = (some: readonly PageStore[]): string[] => [...new Set(some.map(({ name }) => name))];
+  const behind = distinctNames(stores.filter(isBehind));
+  const working = distinctNames(stores.filter((store) => !behind.includes(store.name) && store.isIdle !== true));
+  const isAway = behind.every((store) => stores.some(({ name, error }) => name === store && error !== undefined));
+  const subjectOf = (names: readonly string[]): string => `${plural(names.length, 'Store')} ${listText(names)}`;
+  const whose = affected.length === all.length ? 'backups' : `the backups of ${namesOf(affected)}`;
+  const others = working.length === 0 ? 'Another store' : subjectOf(working);
+  return {
+    verdict: 'warn',
+    headline: `${subjectOf(behind)} ${plural(behind.length, 'is', 'are')} ${isAway ? 'unavailable' : 'missing backups'}`,
+    detail: `${others} still ${working.length > 1 ? 'get' : 'gets'} ${whose}.`,
+  };
+}
+
+function uncheckedDetail(clusters: readonly PageCluster[], nowMs: number): string {
+  const withChecks = clusters.filter(({ unchecked = [] }) => unchecked.length > 0);
+  if (withChecks.length === 0) return `Not every store of ${namesOf(clusters)} has been listed yet.`;
+  const checks = new Set(withChecks.flatMap(({ unchecked = [] }) => unchecked.map(({ check }) => check)));
+  const timesMs = withChecks.flatMap(({ nextDoctorRunMs }) => nextDoctorRunMs ?? []);
+  return `${namesOf(withChecks)}: ${uncheckedText([...checks], timesMs.length === 0 ? undefined : maximum(timesMs), nowMs)}`;
+}
+
+/** Names the checks without a result, and says when they run again. */
+export function uncheckedText(checks: readonly string[], nextMs: number | undefined, nowMs: number): string {
+  const lack = `No result from the ${listText(checks)} ${plural(checks.length, 'check')}.`;
+  if (nextMs === undefined) return lack;
+  return `${lack} ${plural(checks.length, 'It runs', 'They run')} again ${nextMs <= nowMs ? 'now' : formatRelative(nextMs, nowMs)}.`;
 }
 
 export function lacksCopies({ missing, isIdle = false }: PageStore): boolean {

@@ -8,14 +8,14 @@ const one = { backups: 1, faulty: 0, proved: 1, drill: undefined };
 test.each([
   ['a backup on every day', () => one, 'All of the last 90 days have a backup.'],
   [
-    'the longest gap, not the time before the first backup',
-    (age: number) => (age > 40 || (age > 2 && age < 6) ? none : one),
-    '38 of the last 90 days have a backup. The longest gap is 3 days, 14 May to 16 May.',
+    'days without a backup, which a weekly schedule has, as no gap',
+    (age: number) => (age % 7 === 0 ? one : none),
+    '13 of the last 90 days have a backup.',
   ],
   [
-    'a gap up to today',
-    (age: number) => (age < 2 ? none : one),
-    '88 of the last 90 days have a backup. The longest gap is 2 days, 18 May to 19 May.',
+    'the days of a gap, although they have backups',
+    (age: number) => (age < 2 ? { ...one, hasGap: true as const } : one),
+    'All of the last 90 days have a backup. With a gap: 18 May, 19 May.',
   ],
   [
     'drills and damage',
@@ -27,9 +27,9 @@ test.each([
     'All of the last 90 days have a backup. Partial or damaged: 16 May. Successful restore drills: 10 May. Failed restore drills: 15 May.',
   ],
   [
-    'unknown days, which are no gap',
+    'unknown days',
     (age: number) => (age > 5 && age < 87 ? { ...none, isUnknown: true as const } : age === 2 ? none : one),
-    '8 of the last 90 days have a backup. 81 days are unknown: the record of runs does not cover them, or was not read yet. The longest known gap is 1 day, 17 May.',
+    '8 of the last 90 days have a backup. 81 days are unknown: the record of runs does not cover them, or was not read yet.',
   ],
   ['nothing', () => none, 'No backup is known from the last 90 days.'],
 ])('the caption describes %s', (_, part, sentences) => {

@@ -1,18 +1,21 @@
 /** Renders the last 90 days of backups, as a chart and as text. */
+import { gapCauseText } from '../../runs/gap-text.ts';
+import type { Gap } from '../../runs/gaps.ts';
 import { count, plural } from '../../util/words.ts';
-import { formatDay, html, type Html } from './html.ts';
-import type { PageDay } from './model.ts';
+import { exactly, formatDay, formatSpan, html, type Html } from './html.ts';
+import type { PageCluster, PageDay } from './model.ts';
 
 const HEIGHT = 40;
 const COLUMN = 10;
 
 /** The marks differ in height and position as well as in color. */
-type Kind = 'proved' | 'plain' | 'faulty' | 'none' | 'unread';
+type Kind = 'proved' | 'plain' | 'gap' | 'faulty' | 'none' | 'unread';
 type Mark = Kind | 'ok' | 'failed';
 /** Each path starts at the upper left corner of its bar. */
 const SHAPES: Readonly<Record<Mark, string>> = {
   proved: '10h8v30h-8z',
   plain: '21h8v19h-8z',
+  gap: '10h8v9h-8zm0 21h8v9h-8z',
   faulty: '30h8v10h-8z',
   none: '38h8v2h-8z',
   unread: '10h8v30h-8z',
@@ -22,6 +25,7 @@ const SHAPES: Readonly<Record<Mark, string>> = {
 const LEGEND: Readonly<Record<Mark, string>> = {
   proved: 'backup, confirmed by a member',
   plain: 'backup',
+  gap: 'gap in the backups',
   faulty: 'partial or damaged',
   none: 'no backup',
   unread: 'unknown',
@@ -74,7 +78,8 @@ function titleOf(run: readonly PageDay[]): string {
   const sum = (field: 'backups' | 'faulty' | 'proved'): number => run.reduce((total, day) => total + day[field], 0);
   const [backups, faulty, proved] = [sum('backups'), sum('faulty'), sum('proved')];
   const facts = [
-    backups === 0 ? LEGEND[kindOf(first)] : count(backups, 'backup'),
+    (backups === 0 || first.hasGap) && LEGEND[kindOf(first)],
+    backups > 0 && count(backups, 'backup'),
     faulty > 0 && `${faulty} partial or damaged`,
     proved > 0 && `${proved} confirmed`,
     first.drill && (first.drill === 'ok' ? 'restore drill' : 'failed restore drill'),
@@ -86,7 +91,8 @@ function datesSpanOf(run: readonly PageDay[]): string {
   return [...new Set([run[0]!, run.at(-1)!])].map(({ startMs }) => formatDay(startMs)).join(' to ');
 }
 
-function kindOf({ backups, faulty, proved, isUnknown }: PageDay): Kind {
+function kindOf({ backups, faulty, proved, isUnknown, hasGap }: PageDay): Kind {
+  if (hasGap) return 'gap';
   if (backups === 0) return isUnknown ? 'unread' : 'none';
   if (faulty > 0) return 'faulty';
   return proved > 0 ? 'proved' : 'plain';
@@ -113,9 +119,8 @@ export function describe(days: readonly PageDay[]): string {
     sentences.push(
       `${count(unknown, 'day')} ${plural(unknown, 'is', 'are')} unknown: the record of runs does not cover ${plural(unknown, 'it', 'them')}, or was not read yet.`,
     );
-  const gap = longestGap(days);
-  if (gap !== undefined && kept.length > 0)
-    sentences.push(`The longest ${unknown > 0 ? 'known ' : ''}gap is ${count(gap.length, 'day')}, ${datesSpanOf(gap)}.`);
+  const gaps = days.filter(({ hasGap }) => hasGap);
+  if (gaps.length > 0) sentences.push(`With a gap: ${datesOf(gaps)}.`);
   const faulty = days.filter((day) => day.faulty > 0);
   if (faulty.length > 0) sentences.push(`Partial or damaged: ${datesOf(faulty)}.`);
   const failed = days.filter(({ drill }) => drill === 'failed');
@@ -125,15 +130,29 @@ export function describe(days: readonly PageDay[]): string {
   return sentences.join(' ');
 }
 
-/** Returns the longest gap between two backups, or up to today. Days before the first backup do not count. */
-function longestGap(days: readonly PageDay[]): PageDay[] | undefined {
-  let longest: PageDay[] | undefined;
-  let current: PageDay[] = [];
-  for (const day of days.slice(days.findIndex(({ backups }) => backups > 0))) {
-    current = kindOf(day) === 'none' ? [...current, day] : [];
-    if (current.length > (longest?.length ?? 0)) longest = current;
-  }
-  return longest;
+/** Lists the latest gaps, newest first. */
+export function gapList({ days, gaps }: PageCluster['backups']): Html | undefined {
+  if (days.length === 0) return undefined;
+  const { recent = [], isComplete = false } = gaps ?? {};
+  const doubt =
+    !isComplete &&
+    html`<p class="note">
+      The record of runs was not read completely, so gaps may be missing. <code>etcd-warden report</code> lists them.
+    </p>`;
+  if (recent.length === 0) return html`${doubt}`;
+  return html`<div class="gaps">
+    <h5>Recent gaps</h5>
+    <ul>
+      ${recent.toReversed().map(gapItem)}
+    </ul>
+    ${doubt}
+  </div>`;
+}
+
+function gapItem(gap: Gap): Html {
+  const from = exactly(Date.parse(gap.from));
+  const times = gap.ongoing ? html`Since ${from}` : html`${from} to ${exactly(Date.parse(gap.to))}, ${formatSpan(gap.durationMs)}`;
+  return html`<li>${times}: ${gapCauseText(gap)}</li>`;
 }
 
 function datesOf(days: readonly PageDay[]): string {

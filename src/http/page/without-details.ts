@@ -6,13 +6,15 @@ import type { PageCluster, PageModel } from './model.ts';
 
 /**
  * Keeps only what /readyz and /metrics show to everyone: cluster and store names, times, sizes, counts and finding
- * codes. Each field is copied by name, so that a new field stays private.
+ * codes, and the address of the manual. Each field is copied by name, so that a new field stays private.
  */
-export function withoutDetails({ version, nowMs, findings, clusters, starting = false, watching = false }: PageModel): PageModel {
+export function withoutDetails(model: PageModel): PageModel {
+  const { version, nowMs, runbookUrl, findings, clusters, starting = false, watching = false } = model;
   return {
     version,
     nowMs,
     reduced: true,
+    runbookUrl,
     findings: publicFindings(findings),
     // /metrics also exposes the names of watched clusters.
     clusters: clusters.filter(({ configured, watched }) => configured || watched).map(publicCluster),
@@ -46,6 +48,8 @@ function publicCluster({
   sinceMs,
   findings,
   doctorRunMs,
+  nextDoctorRunMs,
+  unchecked = [],
   backups,
   stores,
   etcd,
@@ -63,6 +67,8 @@ function publicCluster({
     sinceMs,
     findings: publicFindings(findings),
     doctorRunMs,
+    nextDoctorRunMs,
+    unchecked: unchecked.map(({ check }) => ({ check, gaps: [] })),
     backups: {
       newestMs,
       maxAgeMs,

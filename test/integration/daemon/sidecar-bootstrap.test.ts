@@ -34,7 +34,7 @@ async function startPods(count: number) {
   const cluster = clusterConfig();
   const clusters = [{ ...cluster, changes: { ...cluster.changes, stores: [] } }];
   const config = daemonConfig(directory, clusters, {
-    http: { listen: `0.0.0.0:${http}`, details: 'loopback' },
+    http: { listen: `0.0.0.0:${http}`, details: 'loopback', runbookUrl: undefined },
     stores: { local: { type: 'local', name: 'local', path: store } },
   });
   const context = { config, clusters, logger: recordingLogger().logger, signal: new AbortController().signal };

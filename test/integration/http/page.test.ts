@@ -1,15 +1,27 @@
 // @programs chromium
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { timelineStartOf } from '../../../src/backup/inventory/timeline.ts';
+import { readCatalog } from '../../../src/catalog/load.ts';
+import type { Config } from '../../../src/config/types.ts';
+import { pageModel } from '../../../src/daemon/status/page-model.ts';
+import { favicon } from '../../../src/http/page/html.ts';
 import { listen, type Listener } from '../../../src/http/listener.ts';
 import type { PageModel } from '../../../src/http/page/model.ts';
 import { acceptedHosts, probeRoutes } from '../../../src/http/routes.ts';
+import { readTimeline } from '../../../src/runs/read-timeline.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
+import { HOUR_MS } from '../../../src/util/units.ts';
+import { batchOf, idAt, sampleRun } from '../../support/backups/runs.ts';
+import { clusterStatus, inventoryResult } from '../../support/daemon-fakes.ts';
+import { memoryStore } from '../../support/stores/memory-store.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
 import { accessibilityProblems, horizontalOverflow, startBrowser } from '../../support/browser.ts';
 import { calm, clusterOf, large, modelOf, NOW, troubled } from '../../support/page-models.ts';
 import { freePorts } from '../../support/network/ports.ts';
 
 const REFRESH_MS = 10_000;
+const HIDDEN_REFRESH_MS = 30_000;
 /** A browser is slow on a busy host. */
 const LONG_WAIT = { timeout: 60_000 };
 
@@ -81,7 +93,7 @@ describe.each([
           {
             ...cluster,
             stores: [{ ...cluster.stores[0]!, error: nasty }],
-            running: [{ kind: 'backup', sinceMs: NOW, message: nasty, progress: 0.1 }],
+            running: [{ title: 'taking a backup', sinceMs: NOW, message: nasty, progress: 0.1 }],
           },
         ]),
       ),
@@ -100,7 +112,7 @@ test('without JavaScript everything is readable, and details open', async () => 
   expect(await page.locator('#cluster-payments pre').innerText()).toContain('etcd-warden backup --cluster payments');
   const prod = page.locator('#cluster-prod');
   expect(await prod.locator('table').first().isVisible()).toBe(false);
-  await prod.locator('summary').click();
+  await prod.locator('summary').first().click();
   expect(await prod.locator('table').first().isVisible()).toBe(true);
 });
 
@@ -141,36 +153,85 @@ describe('an open page', () => {
     expect(complaints).toEqual([]);
   });
 
-  test('shows that the daemon no longer responds, switches to absolute times, and recovers', async () => {
+  /** What someone sees at a glance, also in the tab. */
+  const GLANCE = `({
+    title: document.title,
+    tabIcon: document.querySelector('link').href,
+    headline: document.querySelector('h1').innerText,
+    icons: [...new Set([...document.querySelectorAll('.icon use')].map((use) => use.getAttribute('href')))],
+    labels: [...new Set([...document.querySelectorAll('.verdict')].map((label) => label.textContent))],
+  })`;
+  const CURRENT = { tabIcon: favicon('ok'), headline: 'Both clusters are protected', icons: ['#ok'], labels: ['healthy'] };
+  const STALE = { tabIcon: favicon('unknown'), icons: ['#unknown'], labels: ['was healthy'] };
+  const SILENT = 'etcd-warden does not respond';
+
+  test.each([
+    ['visible', REFRESH_MS],
+    ['hidden', HIDDEN_REFRESH_MS],
+  ])('in a %s tab has nothing that looks current while the daemon is stopped, and recovers', async (tab, refreshMs) => {
     // No other test may take the port while nothing listens there.
     const [port = 0] = await freePorts(1);
     const { page } = await open(await serve(calm(), { port }));
-    const lost = page.locator('#lost');
-    expect(await lost.isVisible()).toBe(false);
+    // Playwright keeps its pages visible.
+    await page.evaluate(`Object.defineProperty(document, 'hidden', { value: ${tab === 'hidden'} })`);
+    const glanceAfterRefresh = async (): Promise<unknown> => {
+      await page.clock.fastForward(refreshMs);
+      return page.evaluate(GLANCE);
+    };
+    expect(await page.evaluate(GLANCE)).toMatchObject(CURRENT);
+
     await listener!.close();
-    await page.clock.fastForward(REFRESH_MS);
-    await expect.poll(() => lost.isVisible(), LONG_WAIT).toBe(true);
-    expect(await lost.innerText()).toBe('etcd-warden does not respond. This page shows the state as of 2026-05-19 14:32:08 UTC.');
-    expect(await page.locator('main').innerText()).not.toContain('ago');
+    await expect.poll(glanceAfterRefresh, LONG_WAIT).toEqual({ ...STALE, title: SILENT, headline: SILENT });
+    const text = await page.locator('main').innerText();
+    expect(text).toContain('Below is the state of 2026-05-19 14:32:08 UTC.');
+    expect(text).not.toMatch(/ago|protected|Taking a backup/i);
+    await page.evaluate('scrollTo(0, document.body.scrollHeight)');
+    expect(await page.evaluate('scrollY > 300 && document.querySelector(".glance").getBoundingClientRect().top')).toBe(0);
+    await page.evaluate('scrollTo(0, 0)');
     expect(await accessibilityProblems(page)).toEqual([]);
+
     await serve(calm(), { port });
-    await page.clock.fastForward(REFRESH_MS);
-    await expect.poll(() => lost.isVisible(), LONG_WAIT).toBe(false);
+    await page.clock.fastForward(refreshMs);
+    await expect.poll(() => page.evaluate(GLANCE), LONG_WAIT).toMatchObject(CURRENT);
     expect(await page.locator('main').innerText()).toContain('ago');
   });
 
-  test('sends no requests while its tab is hidden', async () => {
+  test('that the browser freezes does not keep its green icon', async () => {
     const { page } = await open(await serve(calm()));
-    let requests = 0;
-    page.on('request', () => (requests += 1));
-    const setHidden = (hidden: boolean) =>
-      page.evaluate(
-        `Object.defineProperty(document, 'hidden', { value: ${hidden}, configurable: true }); document.dispatchEvent(new Event('visibilitychange'))`,
-      );
-    await setHidden(true);
-    await page.clock.fastForward(10 * REFRESH_MS);
-    expect(requests).toBe(0);
-    await setHidden(false);
-    await expect.poll(() => requests, LONG_WAIT).toBe(1);
+    const frozen = await page.evaluate(`document.dispatchEvent(new Event('freeze')), ${GLANCE}`);
+    expect(frozen).toMatchObject({ ...STALE, headline: 'This page is out of date' });
+    await page.evaluate(`document.dispatchEvent(new Event('resume'))`);
+    await expect.poll(() => page.evaluate(GLANCE), LONG_WAIT).toMatchObject(CURRENT);
   });
+});
+
+test('a gap across midnight marks both days, and is listed with its times and its cause', async () => {
+  const midnightMs = Date.parse('2026-05-18T00:00Z');
+  const store = memoryStore('disk');
+  const stop = { kind: 'stop', id: idAt('2026-05-17T22:10Z'), time: '2026-05-17T22:10:00.000Z', host: 'cp1' } as const;
+  const hoursMs = Array.from({ length: 60 }, (_, index) => midnightMs + (index - 21) * HOUR_MS);
+  const servedMs = hoursMs.filter((ms) => ms < midnightMs - HOUR_MS || ms > midnightMs + HOUR_MS);
+  for (const run of [stop, ...servedMs.map((ms) => sampleRun(new Date(ms).toISOString()))]) {
+    const { key, body } = batchOf('prod', run);
+    store.objects.set(key, { body, modified: new Date(run.time) });
+  }
+  const config = {
+    stateDir: temporaryDirectory('gaps'),
+    clusters: {},
+    stores: { disk: { type: 'local', path: '/disk' } },
+  } as unknown as Config;
+  const context = { config, logger: silentLogger, signal: new AbortController().signal, now: () => new Date(NOW) };
+  const { days, gaps } = await readTimeline([store], await readCatalog([store], 'prod', context), timelineStartOf(NOW), context);
+  const clusters = [clusterStatus(NOW, { inventory: inventoryResult(NOW, { days, gaps }) })];
+
+  // The days are those of UTC, wherever the browser is.
+  const { page } = await open(await serve(pageModel({ version: '1', nowMs: NOW, findings: [], clusters, jobs: [] })), {
+    timezoneId: 'Asia/Tokyo',
+  });
+  expect(await page.locator('.timeline > svg g:has(.gap) title').allTextContents()).toEqual([
+    '17 May to 18 May: gap in the backups, 42 backups',
+  ]);
+  expect(await page.locator('.gaps li').allInnerTexts()).toEqual([
+    '2026-05-17 22:00 UTC to 2026-05-18 02:00 UTC, 4 h: 3 slots without a run; the daemon was stopped',
+  ]);
 });

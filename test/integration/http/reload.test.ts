@@ -57,7 +57,7 @@ interface ListenAddresses {
 function settings({ http, api, tls = false }: ListenAddresses): Pick<Config, 'http' | 'api'> {
   const files = { certFile: join(directory, 'cert'), keyFile: join(directory, 'key') };
   return {
-    http: { listen: http, details: 'loopback' },
+    http: { listen: http, details: 'loopback', runbookUrl: undefined },
     api: { listen: api, token, hosts: [], ...(tls ? files : { certFile: undefined, keyFile: undefined }) },
   };
 }

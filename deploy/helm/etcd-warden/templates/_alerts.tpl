@@ -20,10 +20,15 @@ EtcdWardenGone reads its own alerts, and would take one with an added `job` for 
 {{- end -}}
 {{- end -}}
 
-{{- /* Renders the spec of the PrometheusRule. A release has its address in Chart.yaml, where `--reuse-values` cannot hide it. */ -}}
+{{- /* Renders the address of the manual. A release has its own in Chart.yaml, where `--reuse-values` cannot hide it. */ -}}
+{{- define "etcd-warden.runbookUrl" -}}
+{{- (.Values.monitoring.prometheusRule).runbookUrl | default (index (.Chart.Annotations | default dict) "etcd-warden/runbook-url") | default "" | trimSuffix "/" -}}
+{{- end -}}
+
+{{- /* Renders the spec of the PrometheusRule. */ -}}
 {{- define "etcd-warden.rules" -}}
 {{- $values := .Values.monitoring.prometheusRule -}}
-{{- $address := $values.runbookUrl | default (index (.Chart.Annotations | default dict) "etcd-warden/runbook-url") | default "" | trimSuffix "/" -}}
+{{- $address := include "etcd-warden.runbookUrl" . -}}
 {{- $disabled := $values.disabledAlerts | default list -}}
 {{- $labels := $values.alertLabels | default dict -}}
 {{- if or $address $disabled $labels -}}

@@ -73,6 +73,7 @@
 {{- if ne $mode "cronjob" -}}
   {{- $everywhere := or (ne $mode "control-plane") .Values.monitoring.serviceMonitor.enabled -}}
   {{- $_ := set $defaults "http" (dict "listen" ($everywhere | ternary "0.0.0.0:9378" "127.0.0.1:9378")) -}}
+  {{- with include "etcd-warden.runbookUrl" . }}{{ $_ := set $defaults.http "runbookUrl" . }}{{ end -}}
   {{- /* This must be shorter than terminationGracePeriodSeconds. */ -}}
   {{- $_ := set $defaults "daemon" (dict "grace" "20s") -}}
 {{- end -}}

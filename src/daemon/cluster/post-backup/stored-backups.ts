@@ -9,12 +9,21 @@ export interface StoredBackups {
   readonly inventory: BackupInventory | undefined;
   /** Why the last inventory job failed as a whole. */
   readonly listingError?: Failure | undefined;
+  /** The last backup that this process has taken. */
+  readonly lastBackup?: LastBackup | undefined;
   readonly newest: InventoryBackup | undefined;
   readonly newestComplete: InventoryBackup | undefined;
   /** The newest generation, if an operator has yet to accept it. */
   readonly unaccepted: BackupInventory['unaccepted'];
   /** Set while cluster members have different data. */
   readonly disagreement: BackupInventory['proof']['disagreement'];
+}
+
+export interface LastBackup {
+  readonly backup: InventoryBackup;
+  readonly stores: BackupResult['stores'];
+  /** An inventory has started after it. */
+  readonly isListed: boolean;
 }
 
 export const NOTHING_STORED: StoredBackups = {
@@ -29,6 +38,7 @@ export function withBackup(before: StoredBackups, result: BackupResult, backup: 
   return {
     inventory: before.inventory,
     listingError: before.listingError,
+    lastBackup: { backup, stores: result.stores, isListed: false },
     newest: backup,
     newestComplete: result.outcome === 'complete' ? backup : before.newestComplete,
     unaccepted: unacceptedAfter(result, before),
@@ -59,6 +69,7 @@ export function withInventory(before: StoredBackups, inventory: BackupInventory,
   const newestVerified = newer(stillKnown(before.inventory?.newestVerified), inventory.newestVerified);
   return {
     inventory: { ...inventory, newestVerified },
+    lastBackup: before.lastBackup && { ...before.lastBackup, isListed: !isOutdated },
     newest: newer(stillKnown(before.newest), inventory.newest),
     newestComplete: newer(stillKnown(before.newestComplete), inventory.newestComplete),
     unaccepted: inventory.unaccepted,
