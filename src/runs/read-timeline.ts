@@ -2,9 +2,9 @@
  * Reads the days and the gaps that the status page shows. The gaps are those of `report`. A daemon needs them after each
  * backup, so it caches the gaps up to a backup of the day before yesterday, and asks the report only for the time since.
  */
-import { join } from 'node:path';
 import { settingsOf } from '../catalog/signing.ts';
 import type { Catalog } from '../catalog/types.ts';
+import { statePath } from '../config/state-directory.ts';
 import { stateFile } from '../disk/state-file.ts';
 import { asError } from '../errors.ts';
 import * as json from '../format/json-readers.ts';
@@ -76,7 +76,7 @@ export async function readTimeline(
   const settings = settingsOf(config, cluster);
   const rules = `${settings?.backup.maxAgeMs} ${settings?.backup.isAgeGiven}`;
   const nothing: Settled = { rules, untilMs: 0, runsSinceMs: 0, recent: [], days: [] };
-  const file = stateFile<Settled>(join(config.stateDir, 'cache', '_runs', `${cluster}.gaps.json`), {
+  const file = stateFile<Settled>(statePath(config.stateDir, 'cache', '_runs', `${cluster}.gaps.json`), {
     empty: nothing,
     synced: false,
     encode: (settled) => settled,

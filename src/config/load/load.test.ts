@@ -411,6 +411,9 @@ stores:
       'api.listen: api.tokenFile as well: without a token, anyone could start backups',
       'api.listen: a loopback address, or api.certFile and api.keyFile as well',
     ]);
+    expect(paths(`${SIMPLE}http: {runbookUrl: 'https://me:secret@wiki.example/docs'}`)).toEqual([
+      'http.runbookUrl: a URL without a user, password, query or fragment',
+    ]);
     const s3 = (more: string): string[] => paths(SIMPLE.replace('prefix: /prod/', more));
     expect(s3('encryption: sse-c')).toEqual(['stores.offsite.encryption: customerKeyFile as well for sse-c']);
     expect(s3('accessKeyIdFile: /a')).toEqual(['stores.offsite.accessKeyIdFile: secretAccessKey or secretAccessKeyFile as well']);

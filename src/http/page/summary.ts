@@ -52,12 +52,12 @@ function explain({ nowMs, clusters, findings, starting = false, watching = false
     const detail = backupProblemsText(clusters) ?? unknownText ?? offText ?? backupsDetail(unhealthy);
     return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail };
   }
-  if (oneStore.some(({ verdict }) => verdict === 'bad')) return summarizeStores(oneStore, clusters);
+  if (oneStore.some(({ verdict }) => verdict === 'bad')) return summarizeStores(oneStore);
   if (unknown.length > 0) return { verdict: 'unknown', headline: 'Listing backups', detail: unknownText };
   if (limited.length > 0) return summarizeLimits(limited);
   const failing = clusters.filter(({ findings: own }) => own.some(({ code }) => code === 'backup-failed'));
   if (failing.length > 0) return summarizeFailures(failing);
-  if (oneStore.length > 0) return summarizeStores(oneStore, clusters);
+  if (oneStore.length > 0) return summarizeStores(oneStore);
   const unprobed = off.filter(({ verdict, etcd }) => verdict === 'unknown' && etcd === undefined);
   if (unprobed.length > 0) return { verdict: 'unknown', headline: `The state of ${namesOf(unprobed)} is not known yet`, detail: offText };
   const headline = safe.length > 0 ? `${subject(safe, clusters)} protected` : `${subject(off, clusters)} available`;
@@ -92,19 +92,18 @@ function isBehind(store: PageStore): boolean {
   return store.error !== undefined || lacksCopies(store);
 }
 
-function summarizeStores(affected: readonly PageCluster[], all: readonly PageCluster[]): PageSummary {
+function summarizeStores(affected: readonly PageCluster[]): PageSummary {
   const stores = affected.flatMap((cluster) => cluster.stores);
   const distinctNames = (some: readonly PageStore[]): string[] => [...new Set(some.map(({ name }) => name))];
   const behind = distinctNames(stores.filter(isBehind));
   const working = distinctNames(stores.filter((store) => !behind.includes(store.name) && store.isIdle !== true));
   const isAway = behind.every((store) => stores.some(({ name, error }) => name === store && error !== undefined));
   const subjectOf = (names: readonly string[]): string => `${plural(names.length, 'Store')} ${listText(names)}`;
-  const whose = affected.length === all.length ? 'backups' : `the backups of ${namesOf(affected)}`;
   const others = working.length === 0 ? 'Another store' : subjectOf(working);
   return {
     verdict: 'warn',
     headline: `${subjectOf(behind)} ${plural(behind.length, 'is', 'are')} ${isAway ? 'unavailable' : 'missing backups'}`,
-    detail: `${others} still ${working.length > 1 ? 'get' : 'gets'} ${whose}.`,
+    detail: `${others} still ${working.length > 1 ? 'get' : 'gets'} backups.`,
   };
 }
 

@@ -31,6 +31,12 @@ test.each([
   expect(chosen[0]!.annotations['runbook_url']).toBe(`https://wiki.example/docs/${page}`);
 });
 
+test('the status page gets the address of the runbooks, also without the alerts', async () => {
+  const monitoring = { prometheusRule: { runbookUrl: 'https://wiki.example/docs/' } };
+  const { manifests } = await render({ mode: 'deployment', config: { clusters, stores }, monitoring });
+  expect(JSON.stringify(manifests.filter(({ kind }) => kind === 'ConfigMap'))).toContain('runbookUrl: https://wiki.example/docs\\n');
+});
+
 test('alertLabels fill only the labels that an alert lacks, so that no two alerts collide', async () => {
   const team = 'a "b" {{ $value }}';
   const groups = await renderGroups('deployment', {
