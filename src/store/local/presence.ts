@@ -250,6 +250,9 @@ async function hasOwnDirectories(root: string, { manifests, disks }: StoreState)
 
 function describeContents(manifests: readonly string[]): string {
   const newest = manifests.at(-1)!;
+  const clusters = new Set(manifests.map(clusterOf));
+  // Each cluster reports this, and must not name the backup of another one.
+  if (isManifest(newest) && clusters.size > 1) return `${manifests.length} backups of ${clusters.size} clusters`;
   const backups = plural(manifests.length, 'the backup', `${manifests.length} backups, of which the newest is`);
   return isManifest(newest) ? `${backups} ${idOf(newest)}` : newest;
 }

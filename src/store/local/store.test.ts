@@ -170,6 +170,13 @@ describe('the root of a local store', () => {
     ];
     const accept = (): Promise<unknown> => acceptStore(path, openStoreState(join(directory, 'state'), path));
 
+    test('a missing directory of several clusters names the backup of none, because each of them reports it', async () => {
+      await write(KEYS[0]!);
+      await write(KEYS[1]!.replace('prod', 'staging'));
+      renameSync(path, `${path}-away`);
+      await expect(listed()).rejects.toMatchObject({ message: `${path} is missing: it held 2 backups of 2 clusters` });
+    });
+
     test('a missing directory that held backups is refused until it returns', async () => {
       await write(KEYS[0]!);
       renameSync(path, `${path}-away`);
