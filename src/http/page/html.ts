@@ -74,7 +74,7 @@ export function name(text: string): Html {
   return html`<bdi>${text}</bdi>`;
 }
 
-/** Matches a path of the manual, such as `docs/guides/restore.md#files`, but not the end of a longer path. */
+/** Matches a path of the manual, such as `docs/guides/restore.md`, but not the end of a longer path. */
 const MANUAL_PATH = /(?<![\w./-])(docs\/(?:guides|reference|tutorials)\/[a-z0-9-]+\.md(?:#[a-z0-9-]+)?)/;
 
 /** Renders sentences with commands in backticks, as the finding definitions have them, and links the paths of the manual. */

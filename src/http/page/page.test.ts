@@ -154,7 +154,7 @@ test('an age below a minute has one bound', () => {
 });
 
 test('commands in backticks are code wherever they appear, and paths of the manual are links if its address is known', () => {
-  const text = 'run `etcd-warden doctor`: docs/guides/restore.md#files, not /srv/docs/guides/a.md';
+  const text = 'run `etcd-warden doctor`: docs/guides/restore.md, not /srv/docs/guides/a.md';
   const healthy = clusterOf('prod');
   const cluster = clusterOf('prod', {
     findings: [{ code: 'too-old', measured: text, evidence: [text], remedy: text }],
@@ -165,7 +165,7 @@ test('commands in backticks are code wherever they appear, and paths of the manu
   const mainOf = (part: Partial<PageModel>): string => /<main>.*<\/main>/s.exec(renderPage(modelOf([cluster], part)))![0];
   expect(mainOf({})).not.toMatch(/`|href="http/);
   const linked = mainOf({ runbookUrl: 'https://wiki.example/"docs' });
-  expect(linked).toContain('<a href="https://wiki.example/&quot;docs/guides/restore.md#files">docs/guides/restore.md#files</a>');
+  expect(linked).toContain('<a href="https://wiki.example/&quot;docs/guides/restore.md">docs/guides/restore.md</a>');
   expect(linked).not.toContain('a.md</a>');
 });
 

@@ -62,7 +62,7 @@ dt { font-size: .8125rem; color: var(--soft); }
 
 .stale .glance { --hole: var(--ink); position: sticky; top: 0; z-index: 1; gap: 1rem; padding: 1rem 1.25rem; background: var(--ink); color: var(--page); }
 .stale .glance > .icon { width: 2.5rem; height: 2.5rem; color: inherit; } .stale .glance h1 { font-size: clamp(1.25rem, 4vw, 2rem); }
-.stale .glance dl, .stale nav, .stale .jobs, .stale .next { display: none; }
+.stale .glance dl, .stale nav, .stale .jobs, .stale .next, .stale .facts small > time:only-child { display: none; }
 .stale main > :not(.glance) { filter: grayscale(1); } .stale .icon, .stale .verdict { color: var(--unknown); }
 .stale .body { scroll-margin-top: 12rem; }
 
