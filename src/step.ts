@@ -13,6 +13,11 @@ export interface Step {
   readonly notes?: readonly Note[] | undefined;
   /** The reason only explains the step, so a brief screen leaves it out. */
   readonly isRoutine?: boolean | undefined;
+  /**
+   * Marks a last resort, or a part of a long procedure, which a first screen only names. It continues "the steps":
+   * `if the members cannot be started`.
+   */
+  readonly furtherWay?: string | undefined;
   /** Only an operator can do or decide this. Any commands help with the step but do not perform it. */
   readonly decision?: boolean | undefined;
 }
@@ -28,6 +33,10 @@ export function stepJson({ title, why, where, commands, answer, notes = [], deci
     notes: notes.map(lineOf),
     decision,
   };
+}
+
+export function asFurtherWay(furtherWay: string, steps: readonly Step[]): Step[] {
+  return steps.map((step) => ({ ...step, furtherWay }));
 }
 
 /** Formats a step as one line for a message, without the reason. */

@@ -741,7 +741,7 @@ describe('status and healthcheck', () => {
       'x',
     ]);
     expect(code).toBe(1);
-    expect(printed[0]).toMatch(/NOT PROTECTED: there is no backup/);
+    expect(printed[0]).toMatch(/also: there is no complete backup/);
   });
 
   test('in a terminal, a command shows within seconds what it is waiting for', async () => {

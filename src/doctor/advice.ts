@@ -3,7 +3,7 @@
  * notifications show these steps. The planners are consulted first, so that no printed command is refused. Pure.
  */
 import { CERTIFICATE_FAULT_CODES } from '../telemetry/findings/certificates.ts';
-import { FINDINGS, type FindingCode } from '../telemetry/findings/findings.ts';
+import { FINDINGS, type FindingCode, findingTextOf } from '../telemetry/findings/findings.ts';
 import { LEADERSHIP_FINDINGS } from '../telemetry/findings/members.ts';
 import { QUOTA_FINDINGS } from '../telemetry/findings/quota.ts';
 import { UPGRADE_FINDINGS } from '../telemetry/findings/upgrade.ts';
@@ -115,16 +115,25 @@ export function advise(findings: readonly Finding[], facts: AdviceFacts, hasOuta
  * @param findings the result of {@link advise}
  */
 export function nextSteps(findings: readonly Finding[]): Step[] {
+  const urgent = urgentFindings(findings).flatMap(stepsOf);
+  const steps = urgent.length > 0 ? urgent : findings.flatMap(({ steps: own = [], ...finding }) => withReason(own, finding));
+  return [...new Map(steps.map((step) => [identityOf(step), step])).values()];
+}
+
+/** Returns the findings for which all others wait, the most urgent first. */
+export function urgentFindings(findings: readonly Finding[]): Finding[] {
   // While two clusters run, nothing else is repaired: not even a lost quorum.
   const twoClusters = findings.filter(({ code }) => FINDINGS[code].urgent === true);
+  if (twoClusters.length > 0) return twoClusters;
   const codes = findings.some(isOutage) ? [...OUTAGE_CODES] : URGENT.flat();
   const causes = findings.filter(({ role }) => role === 'cause');
   const open = findings.filter((finding) => finding.role === undefined && !isCovered(finding, findings));
-  const others = codes.flatMap((code) => open.filter((finding) => urgencyOf(finding) === code));
-  const first = twoClusters.length > 0 ? twoClusters : [...causes, ...others];
-  const urgent = first.flatMap(stepsOf);
-  const steps = urgent.length > 0 ? urgent : findings.flatMap(({ steps: own = [], ...finding }) => withReason(own, finding));
-  return [...new Map(steps.map((step) => [JSON.stringify([step.title, step.where, step.commands]), step])).values()];
+  return [...causes, ...codes.flatMap((code) => open.filter((finding) => urgencyOf(finding) === code))];
+}
+
+/** Findings can share a step. */
+export function identityOf({ title, where, commands }: Step): string {
+  return JSON.stringify([title, where, commands]);
 }
 
 /** Whether the steps of another finding include those of this one, after the way back to the newest data. */
@@ -142,11 +151,15 @@ function urgencyOf({ code, emptied }: Finding): FindingCode {
 
 /** A finding without steps gets its remedy as a manual step. */
 function stepsOf(finding: Finding): readonly Step[] {
-  const { code, remedy, remedyParts, steps = [] } = finding;
-  if (steps.length > 0) return withReason(steps, finding);
-  const { act, actParts } = FINDINGS[code];
+  const { steps = [] } = finding;
+  return withReason(steps.length > 0 ? steps : [remedyStepOf(finding)], finding);
+}
+
+export function remedyStepOf(finding: Finding): Step {
+  const { remedy, remedyParts } = finding;
+  const { act, actParts } = findingTextOf(finding);
   const [action, ...notes] = remedy === undefined ? (actParts ?? [act]) : (remedyParts ?? [remedy]);
-  return withReason([{ title: titleOf(action), commands: [], notes, decision: true }], finding);
+  return { title: titleOf(action), commands: [], notes, decision: true };
 }
 
 /** A title starts in lower case and has no period. An acronym such as `CA` keeps its case. */

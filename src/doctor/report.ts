@@ -1,5 +1,5 @@
 /** Orders the findings of a doctor run, and formats them as JSON. */
-import { stepJson } from '../step.ts';
+import { type Step, stepJson } from '../step.ts';
 import { FINDINGS, findingTextOf } from '../telemetry/findings/findings.ts';
 import { maximum } from '../util/values.ts';
 import type { CheckName, CheckReport, Finding, Verdict } from './types.ts';
@@ -28,6 +28,11 @@ export function reportOf(
   const verdicts = findings.map(verdictOf);
   const sorted = findings.toSorted((a, b) => RANK.indexOf(verdictOf(b)) - RANK.indexOf(verdictOf(a)));
   return { check, verdict: worst([...verdicts, gaps.length > 0 ? 'unknown' : 'ok']), measured, findings: sorted, gaps };
+}
+
+/** Returns the steps to show below a finding, where a reason that repeats it adds nothing. */
+export function stepsWithoutCause({ measured, summary, steps = [] }: Finding): Step[] {
+  return steps.map((step) => (step.why === measured || step.why === summary ? { ...step, why: undefined } : step));
 }
 
 /** Formats a finding for `doctor --json` and the API, as described in docs/reference/json.md. Unknown values are `null`. */

@@ -27,6 +27,8 @@ export interface Finding {
   readonly subject?: string | undefined;
   /** One sentence with the measured values. It may name addresses, keys, paths and errors. */
   readonly measured: string;
+  /** What a first screen shows instead of `measured`, if that repeats the title or has more detail. Not part of the JSON output. */
+  readonly cause?: string | undefined;
   /** `measured` without the per-endpoint errors, for use as the reason of a step. Not part of the JSON output. */
   readonly summary?: string;
   /** No member responds, and the network of this host may be the only cause. Not part of the JSON output. */
@@ -39,6 +41,10 @@ export interface Finding {
   readonly lacksData?: true;
   /** With `no-backup`: there are backups, but no trusted key has signed any. Not part of the JSON output. */
   readonly isUnsigned?: true;
+  /** The cluster was restored or recovered, and awaits its first backup. Not part of the JSON output. */
+  readonly isRestored?: true;
+  /** With `no-backup` and `too-old`: some store has a recent backup, only not all. Not part of the JSON output. */
+  readonly hasRecentCopy?: true;
   /** Further measurements, one sentence each, the most significant first. */
   readonly evidence?: readonly string[];
   /** What to do in this cluster, as one sentence. Defaults to `act` in the FINDINGS table. */
@@ -71,6 +77,8 @@ export interface CheckReport {
   readonly gaps: readonly string[];
   /** What an operator should know. Notes change neither the verdict nor the exit code. */
   readonly notes?: readonly string[];
+  /** The parts of `measured` that limit a restore, and that no finding repeats. Not part of the JSON output. */
+  readonly limits?: readonly string[];
   /** The codes that the check could neither report nor rule out. Not part of the JSON output. */
   readonly unchecked?: readonly string[];
   /** A plan for all findings together, such as an upgrade. */

@@ -63,6 +63,11 @@ export function probeFailureOf(error: Error): 'down' | 'cut-off' | 'rejected' {
   return isCutOff(error instanceof EndpointsError ? error.failures : [error]) ? 'cut-off' : 'down';
 }
 
+export function isRefusedEverywhere(error: Error): boolean {
+  const failures = error instanceof EndpointsError ? error.failures : [error];
+  return failures.every((one) => one instanceof ConnectionError && one.failure === 'refused');
+}
+
 /** Whether no endpoint responded or refused the connection: the names do not resolve, or the packets do not arrive. */
 export function isCutOff(failures: readonly Error[]): boolean {
   return failures.every((one) =>

@@ -261,7 +261,7 @@ describe('on the host', () => {
       expect(await project.sh(/etcd-warden status --endpoints.*/.exec(output)![0])).toContain('leader');
 
       await project.sh('docker compose down -v');
-      const advice = await outputOf(project, 'etcd-warden status --from ./backups');
+      const advice = await outputOf(project, 'etcd-warden status --verbose --from ./backups');
       expect(advice).toContain('tutorials/compose.md');
       expect(advice).not.toMatch(/etcd-warden recover(?! --plan)/);
       const plan = await outputOf(project, `${PLAN} --platform docker`);

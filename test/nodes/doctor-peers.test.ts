@@ -36,7 +36,7 @@ async function isHealthy(): Promise<boolean> {
 }
 
 const members = (): Members => ({ hosts: [m1, m2, m3], isHealthy, settleMs: 20_000 });
-const doctor = async (host: SystemdHost): Promise<string> => (await warden(host, ['doctor'])).output;
+const doctor = async (host: SystemdHost): Promise<string> => (await warden(host, ['doctor', '--verbose'])).output;
 const moveTo = (address: string): string => `systemctl stop etcd; ip -4 address flush dev eth0; ip address add ${address}/24 dev eth0`;
 
 test('recover does not replace a member that a firewall cuts off, and the other hosts name the port too', async () => {

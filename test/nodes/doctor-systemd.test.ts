@@ -272,7 +272,7 @@ async function isHealthy(): Promise<boolean> {
 test('a user without root is told what could not be seen', async () => {
   await m1.sh(restartAfter(`chown -R root: ${DATA}`));
   const { stdout } = await m1.attempt('setpriv --reuid=65534 --regid=65534 --clear-groups etcd-warden doctor');
-  expect(stdout.split('\n')[0]).toContain('etcd.service is not running');
+  expect(stdout.split('\n')[1]).toContain('cause: etcd.service is not running');
   expect(stdout.replaceAll(/\s+/g, ' ')).toContain('this user cannot read the data directory or log of etcd.service');
   await m1.sh(`chown -R etcd: ${DATA}; ${START}`);
 });
@@ -291,7 +291,7 @@ test('with the endpoints of all members, the cause still comes first, and the ex
   const tls = [`--cacert=${ETCD_PKI}/ca.crt`, `--cert=${ETCD_PKI}/member.crt`, `--key=${ETCD_PKI}/member.key`];
   for (const command of ['doctor', 'status']) {
     const { stdout } = await warden(m1, [command, '--endpoints', endpoints, ...tls]);
-    expect(stdout.split('\n')[0]).toContain('etcd.service is stopped');
+    expect(stdout.split('\n')[1]).toContain('cause: etcd.service is stopped');
     expect(stdout.match(/systemctl start/g)).toHaveLength(1);
   }
   expect(await m1.sh(list)).toBe(before);

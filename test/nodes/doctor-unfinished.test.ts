@@ -21,7 +21,7 @@ afterAll(() => site.stop());
 async function expectUnfinished(...flags: readonly string[]): Promise<void> {
   for (const command of ['doctor', 'status']) {
     const { code, stdout } = await warden(host, [command, ...flags]);
-    expect(stdout.split('\n')[0]).toContain('the recovery of m1');
+    expect(stdout.split('\n')[1]).toContain('the recovery of m1');
     expect(stdout).toMatch(/^ +etcd-warden recover --latest\b/m);
     expect(stdout).toMatch(/^ +etcd-warden recover --undo\b/m);
     expect(stdout).not.toContain('systemctl start');

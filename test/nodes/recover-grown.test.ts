@@ -72,7 +72,7 @@ test('a raft log that is cut off after they joined still names them', async () =
 
 test('doctor and recover find the quorum of running peers', async () => {
   await Promise.all(peers.map((peer) => peer.sh('systemctl start etcd')));
-  const { output } = await warden(first, ['doctor']);
+  const { output } = await warden(first, ['doctor', '--verbose']);
   expect(output).toContain('2 of the 2 other members run, and they have a quorum');
   expect(await recover(first, ['--dry-run'])).toContain('replace m1');
 });

@@ -56,7 +56,7 @@ describe('recover on kubeadm', { timeout: 1_200_000 }, () => {
 
   test('a node that is cut off is not recovered without --lost', async () => {
     const heal = await partition([n2], [n1, n3]);
-    await until(async () => (await warden(n2, ['status'])).output.includes('NO QUORUM'), 'n2 kept its quorum', WAIT);
+    await until(async () => (await warden(n2, ['status'])).output.includes('has no quorum'), 'n2 kept its quorum', WAIT);
     expect(await recover(n2, [], { code: 14 })).toContain('add --lost n1,n3');
     await heal();
     await untilReady(n2);
@@ -123,7 +123,7 @@ describe('recover on kubeadm', { timeout: 1_200_000 }, () => {
     await Promise.all([dropPort(n1, 2380), dropPort(n2, 2380, n1)]);
     await until(() => n2.succeeds(`${kubectlOn(n2)} create configmap only-on-n2`), 'n2 accepted no write', WAIT);
     await Promise.all(lost.map((node) => node.powerOff()));
-    await until(async () => (await warden(n2, ['status'])).output.includes('NO QUORUM'), 'n2 kept its leader', WAIT);
+    await until(async () => (await warden(n2, ['status'])).output.includes('has no quorum'), 'n2 kept its leader', WAIT);
     expect(await n1.succeeds('grep -rq only-on-n2 /var/lib/etcd/member')).toBe(false);
     const flags = ['--lost', 'n3,n4,n5'];
     expect(await recover(n1, flags, { code: 14 })).toContain(`recover\` on n2 (${n2.address})`);

@@ -29,7 +29,7 @@ async function readSaved(host: Host, output: string, key: string): Promise<strin
 /** Returns the arguments of the `recover` with this backup that `doctor` advises, before any `accept-cluster`. */
 async function advisedRecovery(host: Host, store: string, id: string): Promise<string[]> {
   const { code, stdout } = await warden(host, ['doctor', '--from', store], options);
-  const steps = stdout.slice(stdout.indexOf('what to do next'));
+  const steps = stdout.slice(stdout.indexOf('step 1: '));
   expect(code).toBe(15);
   expect(steps).toMatch(new RegExp(`recover ${id}.*accept-cluster`, 's'));
   const [, args = ''] = new RegExp(`^ +etcd-warden recover (${id}.*)$`, 'm').exec(steps.replaceAll('\\\n', '')) ?? [];

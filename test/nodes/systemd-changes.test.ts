@@ -69,7 +69,7 @@ test('doctor and recover agree about lost .snap files, and the repair needs only
   await victim.etcd.etcdctl(a, 'auth', 'enable');
   await c.write('/etc/password', 'secret', '600');
   await c.sh(`systemctl stop etcd; rm ${DATA}/member/snap/*.snap; ! systemctl start etcd`);
-  expect.soft((await warden(c, ['doctor'])).output).toMatch(/bad host: [^:]*: the \.snap files in \S+ are missing/);
+  expect.soft((await warden(c, ['doctor'])).output).toMatch(/cause: [^:]*: the \.snap files in \S+ are missing/);
 
   const refusal = await recover(c, [], { code: 14 });
   expect.soft(refusal).toContain('--user');

@@ -88,6 +88,8 @@ export interface BackupInventory {
   readonly unaccepted: { readonly lineage: string; readonly clusterId: string } | undefined;
   /** Set if the running cluster is not accepted, or has lost its data. */
   readonly mismatch?: Mismatch | undefined;
+  /** The running cluster comes from a recovery, and all backups are from before that. */
+  readonly isRecovered?: true;
   /** The succession records in the stores. Absent if there are none. */
   readonly successions?: readonly Succession[];
   /** The newest backup of the generation that the running cluster should continue. Absent without backups. */
@@ -212,7 +214,9 @@ export function inventoryOf(catalog: Catalog, stores: readonly string[], options
   const unsigned = unsignedBackups(catalog);
   const rejection = allRejectedText(catalog);
   const window = changes && promisedWindow(catalog, changes, now.getTime());
+  const isRecovered = own.length === 0 && backups.length > 0 && successionsOf(catalog).some(({ successor }) => successor === clusterId);
   return {
+    ...(isRecovered && { isRecovered }),
     ...(maxAgeMs === undefined ? {} : { maxAgeMs }),
     backups: { complete: count('complete'), partial: count('partial'), damaged: count('damaged') },
     newest: newest && inventoryBackupOf(newest),

@@ -17,6 +17,7 @@ import type { JobContext } from '../../context.ts';
 import { exitCodeOf, JobResults, partsOf } from '../../daemon/once/parts.ts';
 import { assessCluster, backupFaults } from '../../doctor/assessment/assess.ts';
 import { gatherBackupFacts } from '../../doctor/backups/gather.ts';
+import { problemsOf } from '../../doctor/problems.ts';
 import { reportOf, worst } from '../../doctor/report.ts';
 import { CHECKS, type Finding, type Verdict } from '../../doctor/types.ts';
 import { WardenError } from '../../errors.ts';
@@ -119,7 +120,8 @@ test('status', async () => {
       etcd: { kind: 'probed', view, report: reportCluster(view, maintenance) },
       stores: { kind: 'listed', ...listing, ...gathered, hidden: [], leftBehind: [], firstSinceMs: undefined },
       faults: backupFaults(assessment),
-      advice: { advised: assessment.findings, steps: [] },
+      advice: { advised: assessment.findings, steps: [], problems: problemsOf(assessment.findings) },
+      isVerbose: random.below(2) === 0,
       daemon: { ...unit, schedule, startAdvice: 'start it', absence: absenceOf({ work, hasAlarm: false, ...unit }, 3 * HOUR_MS, NOW) },
     };
     const patterns = {
@@ -144,7 +146,7 @@ test('doctor', async () => {
     const run = { cluster: 'prod', atMs: NOW, checks, memory: { learned: {} } };
     const warnings = rarely(random) ? ['no daemon is active'] : [];
     const patterns = { bad: /<red>/, warn: /<yellow>warn|no daemon is active/, unknown: /not measured/ };
-    return [doctorSummaryOf(run, warnings).state, shownIn([warnings, doctorRunText(run)], patterns)];
+    return [doctorSummaryOf(run, warnings, false).state, shownIn([warnings, doctorRunText(run, random.below(2) === 0)], patterns)];
   });
 });
 

@@ -30,10 +30,12 @@ export async function doctor(invocation: DoctorInvocation): Promise<CommandResul
   const daemon = await readDaemonView(loaded, cluster, election, context);
   const daemonWarnings = [daemon?.schedule.difference, daemon?.absence].filter((warning) => warning !== undefined);
   pushAll(daemonWarnings, await findSetupWarnings(loaded.config, context.signal));
+  // The check for an upgrade is a report that the operator has asked for in full.
+  const isVerbose = options.verbose === true || upgradeTo !== undefined;
   return {
     exitCode: fails ? ERRORS.sick.exit : 0,
     json: withWarnings(doctorRunJson(doctorRun), [...loaded.warnings, ...daemonWarnings]),
-    text: [labelled('warning', daemonWarnings), doctorRunText(doctorRun)],
-    summary: doctorSummaryOf(doctorRun, daemonWarnings),
+    text: [doctorRunText(doctorRun, isVerbose), labelled('warning', daemonWarnings)],
+    summary: doctorSummaryOf(doctorRun, daemonWarnings, isVerbose),
   };
 }

@@ -6,7 +6,8 @@ import { count, times } from '../../util/words.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { completeCommand } from '../../suggest/complete.ts';
-import { findingJson } from '../../doctor/report.ts';
+import { headlineOf } from '../../doctor/problems.ts';
+import { findingJson, verdictOf } from '../../doctor/report.ts';
 import { type Election, electionCauseOf, MAX_KEPT_ELECTIONS, type Names, reasonOf } from '../../doctor/log/elections.ts';
 import { diskClaim, isoSecond, labelOf, NO_ENDPOINTS_NOTE } from '../../doctor/log/evaluate.ts';
 import { type LogReport, readLog } from '../../doctor/log/read.ts';
@@ -14,11 +15,11 @@ import type { Finding } from '../../doctor/types.ts';
 import { ERRORS, usageError } from '../../errors.ts';
 import { quote } from '../../util/quote.ts';
 import { lineOf, type Step } from '../../step.ts';
+import { findingDetails, titleLine } from '../output/problems.ts';
 import { type Column, table } from '../output/table.ts';
-import type { Text } from '../output/text.ts';
+import { indented, type Text } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import type { DoctorInvocation } from './flags.ts';
-import { findingText } from './text.ts';
 import { orUndefined } from '../../util/values.ts';
 import { permissionHintFor } from '../../util/permission.ts';
 
@@ -136,7 +137,7 @@ function logText(report: LogReport): Text {
   const { findings, gaps, members, names, unrecognizedLines } = report;
   return [
     `log of ${members.map((member) => labelOf(member, names)).join(', ') || 'an unnamed member'}, ${periodText(report)}${unrecognizedLines === 0 ? '' : `, ${unrecognizedLines} not understood`}`,
-    findings.map((finding) => ['', findingText(finding)]),
+    findings.map((finding) => ['', titleLine(headlineOf(finding), verdictOf(finding) === 'bad'), indented(findingDetails(finding), 2)]),
     gaps.map((gap) => ['', `not measured: ${gap}`]),
     '',
     electionsText(report),

@@ -219,11 +219,17 @@ function supersededNotes(backups: readonly Backup[]): string[] {
   });
 }
 
+/** The subjects of problems on the same screen, which need no note. */
+export interface ExplainedNotes {
+  readonly stores: readonly string[];
+  readonly generationId: string | undefined;
+}
+
 /**
  * Lists problems in the catalog that the operator should know about.
  * @param running the mismatch of the running cluster, if that was probed
  */
-export function catalogNotes(catalog: Catalog, running?: Mismatch): string[] {
+export function catalogNotes(catalog: Catalog, running?: Mismatch, explained?: ExplainedNotes): string[] {
   const { cluster, backups, generations, discontinuities, anomalies, unreachable } = catalog;
   const acceptCommand = command('etcd-warden', 'accept-cluster', '--cluster', cluster);
   const loss = newestDataLossOf(catalog);
@@ -232,7 +238,9 @@ export function catalogNotes(catalog: Catalog, running?: Mismatch): string[] {
   const ids = new Set<string | undefined>(backups.map(({ id }) => id));
   const newerData = new Map(backups.map(({ id, behind }) => [id, behind]));
   return [
-    ...unreachable.map(({ store, error }) => `store ${store} could not be listed: ${error.message}`),
+    ...unreachable
+      .filter(({ store }) => explained?.stores.includes(store) !== true)
+      .map(({ store, error }) => `store ${store} could not be listed: ${error.message}`),
     ...unsignedNote({ backups, anomalies }),
     ...anomalies
       // If another store has the signed manifest, this copy was modified or replaced.
@@ -241,14 +249,14 @@ export function catalogNotes(catalog: Catalog, running?: Mismatch): string[] {
     ...generations
       .filter(({ state }) => state !== 'imported')
       .flatMap(({ id: generationId, state, clusterId, firstId }, index) => {
-        if (state !== 'unaccepted') return [];
+        if (state !== 'unaccepted' || generationId === explained?.generationId) return [];
         const note = `generation ${index + 1} (${generationId}, cluster ${clusterId}, since ${firstId}) is not accepted, so no older backup is removed`;
         if (loss?.emptied.generationId !== generationId) return `${note}${accept}`;
         const { remedy } = running?.kind === 'restored' ? running : emptiedMismatchOf(loss);
         return `${note}; ${describeDataLoss(loss)}. ${remedy}`;
       }),
     ...generations
-      .filter(isClone)
+      .filter((generation) => isClone(generation) && generation.id !== explained?.generationId)
       .map(
         ({ clusterId, firstId }) =>
           `a clone (cluster ${clusterId}) has stored backups here since ${firstId}, which are used only by their ID; give it a name of its own (${describeHosts(catalog, clusterId)})`,

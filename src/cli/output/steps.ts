@@ -81,12 +81,30 @@ export function briefStepsText(steps: readonly Step[]): Text {
   });
 }
 
+/** Formats steps as rows below a problem. Like {@link briefStepsText}, it keeps a reason only if that warns of something. */
+export function rowStepsText(steps: readonly Step[]): Text {
+  const groups = groupsOf(steps);
+  return groups.map((group, index) => {
+    const first = group[0]!;
+    const reasons = first.why === undefined || first.isRoutine === true ? [] : [first.why];
+    const notes = [...new Set([...reasons, ...group.flatMap(notesOf)])].map(screenLinesOf);
+    return [
+      `${groups.length === 1 ? 'next' : `step ${index + 1}`}: ${first.title}${group.length === 1 ? locationSuffix(first) : ''}`,
+      group.map(({ where, commands }) => [
+        group.length > 1 && `on ${where}`,
+        commands.length > 0 && indentedCommands(commands, INDENT + 1),
+      ]),
+      notes.map(([sentence, ...commands]) => [`note: ${sentence}`, commands.length > 0 && indentedCommands(commands, INDENT + 1)]),
+    ];
+  });
+}
+
 /** Formats the next steps, surrounded by empty lines. */
 export function nextText(steps: readonly Step[]): Text {
   return steps.length > 0 && ['', 'what to do next:', trimmed(stepsText(steps)), ''];
 }
 
-function trimmed(text: Text): Text {
+export function trimmed(text: Text): Text {
   return (width, edit) => render(text, width, edit).trimEnd();
 }
 

@@ -1,9 +1,13 @@
 /** Reports the members of a cluster for `status`. */
 import { count } from '../../util/words.ts';
+import { compareNames } from '../../util/values.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { countChanges, leaderHistoryFile, type LeaderCounts } from '../../daemon/cluster/raft-leader-changes.ts';
+import { UNHEALTHY_CODES } from '../../doctor/assessment/assess.ts';
+import type { Finding } from '../../doctor/types.ts';
+import { isUnknown } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
-import { type Absent, absentOf, knownQuorum, notesOf } from '../../etcd/cluster/cluster-view.ts';
+import { type Absent, absentOf, knownQuorum, labelOf, notesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
 import { contentText } from '../../maintenance/planner/live-data.ts';
 import type { PastDefrag, Quota } from '../../maintenance/planner/types.ts';
@@ -123,22 +127,22 @@ interface Row extends Omit<MemberReport, 'version' | 'raftTerm'> {
   readonly nowMs: number;
 }
 
-const COLUMNS: readonly Column<Row>[] = [
+const COLUMNS: readonly (Column<Row> & { readonly isDetail?: true })[] = [
   { title: 'MEMBER', value: ({ name }) => name ?? '?' },
   { title: 'ENDPOINT', spare: 6, value: 'endpoint' },
   { title: 'ROLE', value: 'role' },
   { title: 'VERSION', spare: 3, value: 'version' },
   { title: 'SIZE', type: 'bytes', value: 'dbSize' },
   { title: 'IN USE', type: 'bytes', spare: 4, value: 'dbSizeInUse' },
-  { title: 'FREE', type: 'bytes', spare: 2, value: freeBytes },
+  { title: 'FREE', type: 'bytes', spare: 2, isDetail: true, value: freeBytes },
   { title: 'QUOTA', type: 'number', value: ({ quota, quotaSource }) => (quota === undefined ? quotaSource && 'none' : formatBytes(quota)) },
   { title: 'USED', type: 'number', value: ({ used }) => (used === undefined ? undefined : `${Math.round(used * 100)}%`) },
   { title: 'REVISION', type: 'number', spare: 5, value: 'revision' },
   { title: 'TERM', type: 'number', spare: 7, value: 'raftTerm' },
-  { title: 'LAG', type: 'number', spare: 1, value: 'raftLag' },
+  { title: 'LAG', type: 'number', spare: 1, isDetail: true, value: 'raftLag' },
   { title: 'READ', type: 'duration', value: 'readLatencyMs' },
-  { title: 'DEFRAG', type: 'number', spare: 2, value: lastDefragText },
-  { title: 'ALARMS', value: ({ alarms }) => alarms.join(' ') || '-' },
+  { title: 'DEFRAG', type: 'number', spare: 2, isDetail: true, value: lastDefragText },
+  { title: 'ALARMS', isDetail: true, value: ({ alarms }) => alarms.join(' ') || '-' },
 ];
 
 function freeBytes({ dbSize, dbSizeInUse }: Row): number | undefined {
@@ -159,53 +163,68 @@ export function unhealthyMembers(report: ClusterReport): string[] {
   return faultyOf(report).map(({ name, endpoint }) => name ?? endpoint);
 }
 
-export function clusterText(report: ClusterReport, maintenance: MaintenanceReport | Error, name: string, nowMs: number): Text {
+export function clusterText(
+  report: ClusterReport,
+  maintenance: MaintenanceReport | Error,
+  name: string,
+  nowMs: number,
+  isVerbose: boolean,
+): Text {
   const { members, notes, clusterId, quorum, leaderChanges } = report;
   const changes = leaderChanges?.lastDay ?? 0;
   const terms = new Set(members.flatMap(({ raftTerm }) => raftTerm ?? []));
   const versions = new Set(members.flatMap(({ version }) => version ?? []));
-  const rows = members.map((member): Row => {
+  const byName = members.toSorted((a, b) => compareNames(a.name ?? a.endpoint, b.name ?? b.endpoint));
+  const rows = byName.map((member): Row => {
     const { version, raftTerm } = member;
     return { ...member, version: versions.size === 1 ? '' : version, raftTerm: terms.size === 1 ? '' : raftTerm, nowMs };
   });
   const leader = members.find(({ role }) => role === 'leader')?.name;
   const facts = [
-    quorum === null ? 'quorum unknown' : quorum ? 'has quorum' : 'NO QUORUM, or no leader',
+    // A problem reports a quorum that is lost or unknown.
+    ...(quorum === true ? ['has quorum'] : []),
     ...(leader === undefined ? [] : [`leader ${leader}`]),
     ...(changes === 0 ? [] : [`${count(changes, 'leader change')} in the last day`]),
     ...(terms.size === 1 ? [`term ${[...terms].join('')}`] : []),
     ...(versions.size === 1 ? [`etcd ${[...versions].join('')}`] : []),
   ];
+  const isFull = report.alarms.some(({ type }) => type === 'NOSPACE');
+  const state = maintenance instanceof Error ? undefined : maintenance.observation.state;
   // The notes already list the unreachable members.
   const errors = faultyOf(report).filter(({ error = '' }) => !notes.some((note) => note.includes(error)));
   return [
-    alarmText(report, maintenance),
-    colored(quorum === null ? 'yellow' : quorum ? 'green' : 'red', `cluster ${name} (${clusterId}): ${facts.join(', ')}`, facts[0]),
-    table(COLUMNS, rows),
+    colored('green', `cluster ${name} (${clusterId}): ${facts.join(', ')}`, 'has quorum'),
+    table(
+      COLUMNS.filter(({ isDetail }) => isVerbose || isDetail !== true),
+      rows,
+    ),
     errors.map(({ name: member, endpoint, error }) => `${member ?? '?'} (${endpoint}): ${error}`),
-    quotaText(members),
+    quotaText(members, isVerbose),
+    isFull && state !== undefined && contentText(state),
     labelled('note', notes),
   ];
 }
 
-/** Also covers members that have no row in the table because they are down or were removed. */
-function alarmText({ alarms }: ClusterReport, maintenance: MaintenanceReport | Error): Text {
-  const state = maintenance instanceof Error ? undefined : maintenance.observation.state;
-  const membersWithAlarm = (type: string): string =>
-    alarms
-      .filter((alarm) => alarm.type === type)
-      .map(({ memberId }) => state?.members.find(({ id }) => id === memberId)?.name ?? `member ID ${memberId}`)
-      .join(', ');
-  const [corrupt, noSpace] = [membersWithAlarm('CORRUPT'), membersWithAlarm('NOSPACE')];
-  const disarmOnly = maintenance instanceof Error ? undefined : maintenance.disarmOnly;
-  const noSpaceText =
-    disarmOnly === undefined
-      ? 'the quota was exceeded, so etcd rejects writes'
-      : `${disarmOnly}, but etcd rejects writes until the alarm is disarmed`;
-  return [
-    corrupt !== '' && colored('red', `CORRUPT: members have different data (${corrupt})`),
-    noSpace !== '' && [colored('red', `NOSPACE: ${noSpaceText} (${noSpace})`), state && contentText(state)],
-  ];
+const ABSENCE_CODES: ReadonlySet<string> = new Set(UNHEALTHY_CODES);
+
+/** Leaves out the errors of the members and endpoints that a problem is about. */
+export function withoutExplained(report: ClusterReport, view: ClusterView, findings: readonly Finding[]): ClusterReport {
+  const subjects = new Set(findings.filter(({ code }) => ABSENCE_CODES.has(code)).flatMap(({ subject }) => subject?.split(', ') ?? []));
+  const lacksQuorum = findings.some(({ code }) => code === 'no-quorum');
+  const isExplained = (member: Member): boolean =>
+    subjects.has(labelOf(member)) || (lacksQuorum && !member.learner && !isUnknown(member, view));
+  const notes = notesOf({
+    ...view,
+    members: view.members.filter((member) => !isExplained(member)),
+    silent: view.silent.filter(({ endpoint }) => !subjects.has(endpoint)),
+    strays: view.strays.filter(({ advertisedBy, endpoint }) => !subjects.has(advertisedBy ?? endpoint)),
+  });
+  const names = new Set(view.members.filter(isExplained).map(({ name }) => name));
+  const members = report.members.map((member) => {
+    const hasProblem = names.has(member.name ?? '') || subjects.has(member.endpoint);
+    return hasProblem ? { ...member, error: undefined } : member;
+  });
+  return { ...report, members, notes };
 }
 
 const QUOTA_SOURCES: Readonly<Record<Quota['source'], string>> = {
@@ -215,10 +234,11 @@ const QUOTA_SOURCES: Readonly<Record<Quota['source'], string>> = {
   default: "etcd's default, because the members do not report it (set maintenance.quota)",
 };
 
-/** Shows where the quotas come from. Members are listed only if their sources differ. */
-function quotaText(members: readonly MemberReport[]): Text {
+/** Shows where the quotas come from. Members are listed only if their sources differ. A first screen has only a guess. */
+function quotaText(members: readonly MemberReport[], isVerbose: boolean): Text {
   const sources = new Set(members.flatMap(({ quotaSource }) => quotaSource ?? []));
-  return [...sources].map((source) => {
+  const shown = [...sources].filter((source) => isVerbose || source === 'default');
+  return shown.map((source) => {
     const names = members.filter(({ quotaSource }) => quotaSource === source).map(({ name, endpoint }) => name ?? endpoint);
     return `quota${sources.size === 1 ? '' : ` of ${names.join(', ')}`}: ${QUOTA_SOURCES[source]}`;
   });

@@ -10,6 +10,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { readStuckProcesses } from '../../disk/stuck-processes.ts';
 import type { ClusterFacts } from '../../doctor/assessment/facts.ts';
+import { failureText } from '../../doctor/backups/facts.ts';
 import { gatherBackupFacts, type GatheredBackups } from '../../doctor/backups/gather.ts';
 import { hiddenBackupsFinding } from '../../doctor/backups/hidden-backups.ts';
 import { findWritesLeftBehind } from '../../doctor/backups/left-behind.ts';
@@ -119,9 +120,12 @@ export function clusterFactsOf({ cluster, etcd, stores, host, disks, maintenance
 
 /** Without a store, or with empty ones, no listing has failed. */
 function unreadableFindings(error: Error): Finding[] {
-  const { code, message } = errorDetails(error);
+  const details = errorDetails(error);
+  const { code, message } = details;
   if (code === 'usage' || code === 'nothing-found') return [];
-  return [{ code: code === 'store-missing' ? 'store-missing' : 'backups-unknown', measured: message }];
+  return [
+    code === 'store-missing' ? { code, measured: message } : { code: 'backups-unknown', measured: message, cause: failureText(details) },
+  ];
 }
 
 /** All parts share one probe and one listing, so that each member and each store is queried only once. */

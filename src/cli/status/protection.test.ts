@@ -16,7 +16,7 @@ test.each([
     store.objects.set(keyOfData(manifest), { body: Buffer.alloc(1), modified: new Date(0) });
   }
   const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
-  const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined, state: 'protected' } as const;
+  const options = { nowMs: 0, findings: [], isVerbose: false, firstSinceMs: undefined, state: 'protected' } as const;
   expect(render(protectionText(protectionJson(catalog), catalog, options), Infinity)).toContain(expected);
 });
 
@@ -24,7 +24,7 @@ test('a newest backup that a restore would not take is labelled', async () => {
   const store = memoryStore('local');
   const textOf = async (): Promise<string> => {
     const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
-    const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined, state: 'protected' } as const;
+    const options = { nowMs: 0, findings: [], isVerbose: false, firstSinceMs: undefined, state: 'protected' } as const;
     return render(protectionText(protectionJson(catalog), catalog, options), Infinity);
   };
   seedBackup([store]);
@@ -38,7 +38,7 @@ test('a cluster is protected since its first own backup, not since the oldest im
   seedBackup([store], { time: '2025-01-01T00:00:00.000Z', lineage: '0'.repeat(16) });
   seedBackup([store], { time: '2026-11-22T10:00:00.000Z' });
   const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
-  const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined, state: 'protected' } as const;
+  const options = { nowMs: 0, findings: [], isVerbose: false, firstSinceMs: undefined, state: 'protected' } as const;
   expect(render(protectionText(protectionJson(catalog), catalog, options), Infinity)).toContain(
     'protected since 2026-11-22T10:00:00.000Z: 2 backups, 0 incomplete, 0 suspect, 1 imported',
   );

@@ -1,22 +1,20 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
 import { backupsFor, newestFor } from '../../catalog/choice.ts';
-import { allRejectedText } from '../../catalog/unsigned.ts';
 import { absenceText } from '../../catalog/find.ts';
-import type { Mismatch } from '../../catalog/generations/mismatch.ts';
 import { backupsOfCluster, generationFor } from '../../catalog/generations/owner.ts';
 import { otherRestoreChoiceOf } from '../../catalog/restore-latest.ts';
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import type { ProtectionState } from '../../doctor/assessment/protection.ts';
+import type { Finding } from '../../doctor/types.ts';
 import { memberText } from '../../util/names.ts';
-import { count } from '../../util/words.ts';
+import { count, plural } from '../../util/words.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { DrillObstacle } from '../../drill/requirements.ts';
 import { drillsOn, failedDrill, type DrillRecord } from '../../verify/drill-summary.ts';
 import { proofHistory } from '../../verify/proof/history.ts';
-import { catalogNotes } from '../output/backups.ts';
-import { colored, labelled, type Text } from '../output/text.ts';
+import { colored, type Text } from '../output/text.ts';
 import { hex } from '../../etcd/ids.ts';
 
 type Protection = ReturnType<typeof protectionJson>;
@@ -70,64 +68,49 @@ function reported(drill: DrillRecord | undefined): ReportedDrill | undefined {
   return { time: timeOf({ timeMs: atMs }), ...rest };
 }
 
-/**
- * @param foreign the reason why the backups do not belong to this cluster
- * @param state unless it is `protected`, a finding explains why
- */
-export function protectionText(
-  protection: Protection,
-  catalog: Catalog,
-  {
-    maxAgeMs,
-    nowMs,
-    foreign,
-    firstSinceMs,
-    state,
-    mismatch,
-    drillObstacle,
-  }: {
-    readonly maxAgeMs: number;
-    readonly nowMs: number;
-    readonly foreign: string | undefined;
-    readonly firstSinceMs: number | undefined;
-    readonly state: ProtectionState;
-    readonly mismatch?: Mismatch | undefined;
-    readonly drillObstacle?: DrillObstacle | undefined;
-  },
-): Text {
-  const { latest, proved, drills, disagreement, protectedSince, backups, imported, partial, suspect } = protection;
+interface ProtectionOptions {
+  readonly nowMs: number;
+  readonly firstSinceMs: number | undefined;
+  /** Unless it is `protected`, a finding explains why. */
+  readonly state: ProtectionState;
+  /** What these say is not repeated. */
+  readonly findings: readonly Finding[];
+  readonly drillObstacle?: DrillObstacle | undefined;
+  readonly isVerbose: boolean;
+}
+
+export function protectionText(protection: Protection, catalog: Catalog, options: ProtectionOptions): Text {
+  const { nowMs, firstSinceMs, state, findings, isVerbose } = options;
+  const { latest, proved, drills, protectedSince, backups, imported, partial, suspect } = protection;
   const ago = ({ time }: { readonly time: string }): string => formatAgo(nowMs - Date.parse(time));
-  const late = latest !== undefined && nowMs - Date.parse(latest.time) > maxAgeMs ? `, OLDER than ${formatDurationShort(maxAgeMs)}` : '';
+  if (firstSinceMs !== undefined) {
+    const time = timeOf({ timeMs: firstSinceMs });
+    return `the first backup has been in progress since ${time}, ${ago({ time })}`;
+  }
+  if (latest === undefined) return backups > 0 && !findings.some(({ isRestored }) => isRestored) && unprotectedText(catalog);
+
   const imports = imported === 0 ? '' : `, ${imported} imported`;
   const total = `since ${protectedSince}: ${count(backups, 'backup')}, ${partial} incomplete, ${suspect} suspect${imports}`;
+  const proof =
+    proved === undefined
+      ? 'none was compared with the cluster'
+      : `${proved.id}, ${ago(proved)}, matches ${proved.members.map(memberText).join(', ')}`;
   return [
-    foreign !== undefined && colored('red', `NOT PROTECTED: the stored backups do not belong to this cluster: ${foreign}`),
-    firstSinceMs !== undefined
-      ? `the first backup has been in progress since ${timeOf({ timeMs: firstSinceMs })}, ${ago({ time: timeOf({ timeMs: firstSinceMs }) })}`
-      : latest === undefined
-        ? colored('red', unprotectedText(catalog))
-        : [
-            `newest verified backup: ${latest.id}, ${ago(latest)}${late}, revision ${latest.revision}, on ${latest.stores.join(', ')}`,
-            latest.restoreLatest && `  not used by a restore: ${latest.restoreLatest.message}`,
-            proved === undefined
-              ? 'newest proved backup: none was compared with the cluster'
-              : `newest proved backup: ${proved.id}, ${ago(proved)}, matches ${proved.members.map(memberText).join(', ')}`,
-            drills.map((drill) => drillText(drill, ago, DRILL_ADVICE[drillObstacle ?? 'none'])),
-            disagreement && colored('red', `MEMBERS HAVE DIFFERENT DATA: ${disagreement.reason}`),
-            state === 'protected' ? colored('green', `protected ${total}`, 'protected') : `backups ${total}`,
-          ],
-    labelled('note', catalogNotes(catalog, mismatch)),
+    state === 'protected' ? colored('green', `protected ${total}`, 'protected') : `backups ${total}`,
+    `newest verified backup: ${latest.id}, ${ago(latest)}, revision ${latest.revision}, on ${latest.stores.join(', ')}`,
+    latest.restoreLatest && `  not used by a restore: ${latest.restoreLatest.message}`,
+    (isVerbose || proved === undefined) && `newest proved backup: ${proof}`,
+    drillsText(drills, ago, options),
   ];
 }
 
-function unprotectedText(catalog: Catalog): string {
+function unprotectedText(catalog: Catalog): Text {
   const verdict = catalog.unreachable.length === 0 ? 'NOT PROTECTED' : 'BACKUPS UNKNOWN';
-  return `${verdict}: ${absenceText(catalog, allRejectedText(catalog) ?? whyUnprotected(catalog))}`;
+  return colored('red', `${verdict}: ${absenceText(catalog, whyUnprotected(catalog))}`);
 }
 
 function whyUnprotected({ backups }: Catalog): string {
   const flaws = backups.map(flawOf);
-  if (flaws.length === 0) return 'there is no backup';
   if (flaws.length === 1) return `the only backup is ${flaws[0]}`;
   const byFlaw = Map.groupBy(flaws, (flaw) => flaw);
   const counts = Array.from(byFlaw, ([flaw, same]) => `${same.length} ${flaw}`);
@@ -146,6 +129,22 @@ const DRILL_ADVICE: Readonly<Record<DrillObstacle | 'none', string>> = {
   'shared-disk': 'test a restore with `etcd-warden drill --drill-shared-disk`, which can slow etcd down',
   'no-identity': 'run a drill on a host that has the age identity',
 };
+
+/** The stores that have never had a drill share a line. */
+function drillsText(
+  drills: Protection['drills'],
+  ago: (drill: ReportedDrill) => string,
+  { findings, drillObstacle }: ProtectionOptions,
+): Text {
+  const advice = DRILL_ADVICE[drillObstacle ?? 'none'];
+  const hasProblem = (store: string): boolean => findings.some(({ code, subject }) => code === 'drill-failed' && subject === store);
+  const shown = drills.filter(({ store }) => !hasProblem(store));
+  const untried = shown.filter(({ last, success, failure }) => (last ?? success ?? failure) === undefined).map(({ store }) => store);
+  return [
+    shown.filter(({ store }) => !untried.includes(store)).map((drill) => drillText(drill, ago, advice)),
+    untried.length > 0 && `last successful drill (${plural(untried.length, 'store')} ${untried.join(', ')}): none; ${advice}`,
+  ];
+}
 
 function drillText(
   { store, last, success, failure }: Protection['drills'][number],

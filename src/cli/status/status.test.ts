@@ -4,15 +4,21 @@ import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.
 import type { ClusterState } from '../../maintenance/planner/types.ts';
 import { render } from '../output/text.ts';
 import { type ClusterReport, clusterText as clusterPieces, type MemberReport, unhealthyMembers, withMaintenance } from './cluster.ts';
-import { maintenanceJson, maintenanceText as maintenancePieces } from './report.ts';
+import { maintenanceJson, maintenanceText as maintenancePieces } from './maintenance.ts';
 
 const clusterText = (report: ClusterReport, maintenance: MaintenanceReport | Error, width = Infinity): string =>
   render(
-    clusterPieces({ ...report, members: report.members.map((one) => withMaintenance(one, maintenance)) }, maintenance, 'prod', NOW_MS),
+    clusterPieces(
+      { ...report, members: report.members.map((one) => withMaintenance(one, maintenance)) },
+      maintenance,
+      'prod',
+      NOW_MS,
+      true,
+    ),
     width,
   );
 const maintenanceText = (maintenance: MaintenanceReport | Error, quotaForecast?: QuotaForecast, width = Infinity): string =>
-  render(maintenancePieces(maintenance, quotaForecast, NOW_MS), width);
+  render(maintenancePieces(maintenance, quotaForecast, NOW_MS, true), width);
 
 const HOUR = 3_600_000;
 
@@ -112,34 +118,6 @@ describe('members', () => {
       "quota of m3: etcd's default, because the members do not report it (set maintenance.quota)\nquota of m4: reported by the members",
     );
     expect(text).toMatch(/^m2 .* none +-/m);
-  });
-
-  test('starts with the CORRUPT alarm', () => {
-    const [first] = clusterText(report([member('m1'), member('m2', { alarms: ['CORRUPT'] })]), maintenance()).split('\n');
-    expect(first).toBe('CORRUPT: members have different data (m2)');
-  });
-
-  test('starts with the NOSPACE alarm, even for members that are down or were removed', () => {
-    const alarms = [
-      { type: 'NOSPACE', memberId: '2a' },
-      { type: 'NOSPACE', memberId: 'dead' },
-    ];
-    const down: MemberReport = {
-      endpoint: 'http://10.0.0.2:2379',
-      name: 'm2',
-      role: 'unreachable',
-      alarms: [],
-      error: 'connection refused',
-    };
-    const full = { ...report([member('m1'), down, member('m3')]), alarms };
-    const alarmLine = 'NOSPACE: the quota was exceeded, so etcd rejects writes';
-    expect(clusterText(full, maintenance()).split('\n')[0]).toBe(`${alarmLine} (m2, member ID dead)`);
-    expect(clusterText(full, new Error('x')).split('\n')[0]).toBe(`${alarmLine} (member ID 2a, member ID dead)`);
-  });
-
-  test('does not blame the quota for a NOSPACE alarm that only needs to be disarmed', () => {
-    const text = clusterText(report([member('m1', { alarms: ['NOSPACE'] })]), maintenance({ disarmOnly: 'enough space is free' }));
-    expect(text.split('\n')[0]).toBe('NOSPACE: enough space is free, but etcd rejects writes until the alarm is disarmed (m1)');
   });
 
   test('without quorum, does not report responding members as unhealthy', () => {

@@ -15,11 +15,11 @@ import { formatAgo } from '../../util/units.ts';
 import type { ClusterSummary, CommandResult } from '../command.ts';
 import { chosenCluster } from '../selection.ts';
 import { unhealthyMembers } from './cluster.ts';
-import { headlinesOf } from './findings-text.ts';
 import type { StatusInvocation } from './flags.ts';
 import { clusterFactsOf, gatherStatus, type StatusFacts } from './gather.ts';
+import { statusProblemsOf } from './problems.ts';
 import { protectionJson } from './protection.ts';
-import { statusJson, type StatusReport, statusText } from './report.ts';
+import { overviewText, statusJson, type StatusReport, statusText } from './report.ts';
 import { readDaemonView } from './schedule.ts';
 
 /** Gathers the facts, assesses them and adds advice. Only the faults of `doctor/assessment/assess.ts` cause exit code 1. */
@@ -31,7 +31,7 @@ export async function status(invocation: StatusInvocation): Promise<CommandResul
 }
 
 async function clusterStatus(invocation: StatusInvocation, cluster: ClusterConfig, interim: InterimReport): Promise<CommandResult> {
-  const { loaded, context } = invocation;
+  const { loaded, context, options } = invocation;
   const facts = await gatherStatus(invocation, cluster, interim);
   const assessment = assessCluster(clusterFactsOf(facts), facts.nowMs);
   const report: StatusReport = {
@@ -42,6 +42,7 @@ async function clusterStatus(invocation: StatusInvocation, cluster: ClusterConfi
     largestWriter: await findLargestWriter(assessment, facts, context),
     daemon: await describeDaemon(loaded, facts, context),
     hasWatched: hasWatched(loaded),
+    isVerbose: options.verbose === true,
   };
   return {
     exitCode: report.faults.length === 0 ? 0 : 1,
@@ -65,7 +66,7 @@ function storeFaults({ stores }: StatusFacts): Fault[] {
 
 /** A healthy cluster does not need the advice modules, and loading them takes a fifth of the run time. */
 async function findAdvice({ findings }: Assessment, facts: StatusFacts, context: JobContext): Promise<StatusReport['advice']> {
-  if (findings.length === 0) return { advised: [], steps: [] };
+  if (findings.length === 0) return { advised: [], steps: [], problems: [] };
   const { adviseStatus } = await import('./advice.ts');
   return adviseStatus(findings, facts, context);
 }
@@ -111,11 +112,15 @@ function unreadableText(error: Error): string {
 /** The state is that of the worst thing that the details show, and the line names all of them. */
 export function statusSummaryOf(report: StatusReport): ClusterSummary {
   const { advised } = report.advice;
-  const { reasons, warnings } = headlinesOf(advised, report.faults);
-  if (reasons.length > 0) return { state: 'bad', line: [...reasons, report.daemon?.absence].filter(Boolean).join('; ') };
-  const [concerns, unknowns] = [[...warnings, ...concernsOf(report)], unknownsOf(report)];
+  const { problems, otherFailures } = statusProblemsOf(report.advice.problems, report.faults);
+  const headlinesWhere = (fails: boolean): string[] =>
+    problems.filter(({ isFailure }) => isFailure === fails).map(({ headline }) => headline);
+  const reasons = [...headlinesWhere(true), ...otherFailures];
+  if (report.faults.length > 0)
+    return { state: 'bad', line: [...reasons, report.daemon?.absence].filter(Boolean).join('; '), details: overviewText(report) };
+  const [concerns, unknowns] = [[...headlinesWhere(false), ...concernsOf(report)], unknownsOf(report)];
   const state = worst([...advised.map(verdictOf), concerns.length > 0 ? 'warn' : 'ok', unknowns.length > 0 ? 'unknown' : 'ok']);
-  return { state, line: [...concerns, ...unknowns].join('; ') || healthText(report) };
+  return { state, line: [...concerns, ...unknowns].join('; ') || healthText(report), details: overviewText(report) };
 }
 
 /** These are no findings, because they are not overdue yet, or because only a command can see them. */

@@ -10,7 +10,7 @@ import { hasDocker, withDockerFacts } from '../../platform/instances/docker-fact
 import { listInstances } from '../../platform/instances/list.ts';
 import { isGeneric } from '../../platform/instances/match.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
-import type { Step } from '../../step.ts';
+import { asFurtherWay, type Step } from '../../step.ts';
 import { COMPOSE_TUTORIAL } from '../../util/container.ts';
 import { memberText } from '../../util/names.ts';
 import { plural } from '../../util/words.ts';
@@ -24,16 +24,16 @@ import { type AdviceFacts, type Adviser, type DockerFacts, withoutLock } from '.
 export const quorumSteps: Adviser = ({ measured, summary = measured }, facts) => {
   const { view } = facts;
   if (facts.docker?.areAllRunning === true) return reachContainerSteps(facts);
-  if (view === undefined) return [...reachContainerSteps(facts), startAllStep(summary, facts), ...restoreSteps(facts)];
+  if (view === undefined) return [...reachContainerSteps(facts), startAllStep(summary, facts), ...lastResorts(facts)];
   // Only the members that respond are known then, so the size of a majority is unknown.
-  if (view.listed === undefined && view.silent.length > 0) return [unreachableEndpointsStep(view), ...restoreSteps(facts)];
+  if (view.listed === undefined && view.silent.length > 0) return [unreachableEndpointsStep(view), ...lastResorts(facts)];
   const voters = votersOf(view).toSorted(byName);
   const missing = voters.filter((member) => member.started && !member.reachable && !isUnknown(member, view));
   const running = voters.filter(({ reachable, presence }) => reachable || presence === 'connected').length;
   if (running >= majority(voters.length)) return [disagreementStep(voters, facts)];
   const steps = missing.map((member) => (strayOf(member, view) === undefined ? startStep(member, facts) : strayStep(member)));
   const unstarted = voters.filter(({ started, reachable }) => !started && !reachable).map(firstStartStep);
-  return [...steps, ...unstarted, ...restoreSteps(facts)];
+  return [...steps, ...unstarted, ...lastResorts(facts)];
 };
 
 /** Hosts that are powered off look like a firewall, so the steps for an outage follow. A rejection has steps of its own. */
@@ -42,8 +42,12 @@ export const unreachableSteps: Adviser = ({ measured, summary = measured, isCutO
   if (facts.docker?.areAllRunning === true) return reachContainerSteps(facts);
   const start = startAllStep(summary, facts);
   const conditional = { ...start, title: `only if it is not running: ${start.title}`, decision: true };
-  return [...reachContainerSteps(facts), reachStep(facts), conditional, ...restoreSteps(facts)];
+  return [...reachContainerSteps(facts), reachStep(facts), conditional, ...lastResorts(facts)];
 };
+
+function lastResorts(facts: AdviceFacts): Step[] {
+  return asFurtherWay('if the members cannot be started', restoreSteps(facts));
+}
 
 function byName(a: Member, b: Member): number {
   return compareNames(labelOf(a), labelOf(b));
@@ -66,6 +70,7 @@ function startAllStep(why: string, { endpoints, host }: AdviceFacts): Step {
   return {
     title: 'start etcd',
     why,
+    isRoutine: true,
     where: plural(endpoints.length, `the host of ${only}`, "each member's host"),
     commands,
     notes: [
@@ -137,7 +142,7 @@ export const absenceSteps: Adviser = ({ subject = '' }, facts) => {
         why: undefined,
         decision: true,
       }));
-      return [recovery, ...last];
+      return [recovery, ...asFurtherWay(`if the data or the host of ${memberText(labelOf(member))} is lost`, last)];
     });
 };
 
@@ -147,6 +152,7 @@ function excludedStep(member: Member, { host, warden, view }: AdviceFacts): Step
   return {
     title: `find out why ${label} is not part of the quorum: check its log and its network connection to the other members`,
     why: `${label} is running, but does not serve linearizable reads: ${member.error?.message ?? 'the request timed out'}`,
+    isRoutine: true,
     where: locationOf(member),
     commands: log === undefined ? [] : [`${log} | ${warden('doctor', '--log', '-')}`],
     notes: [peerPortsNote(view?.members ?? [member])],
@@ -159,6 +165,7 @@ function firstStartStep(member: Member): Step {
   return {
     title: `start etcd with the peer URL ${urls}, --initial-cluster-state=existing and an empty data directory`,
     why: `member ${hex(member.id)} was added, but has never been started`,
+    isRoutine: true,
     where: locationOf(member),
     commands: [],
     decision: true,

@@ -6,7 +6,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { mayRecover, type MemberSetup, setupFor } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { describeSource, isSurvivor } from '../../restore/candidates/rank.ts';
-import { lineOf, type Step } from '../../step.ts';
+import { asFurtherWay, lineOf, type Step } from '../../step.ts';
 import { COMPOSE_TUTORIAL, isStandaloneContainer } from '../../util/container.ts';
 import { memberText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
@@ -107,7 +107,7 @@ function recoverStep({ view, newest, warden }: AdviceFacts, notes: readonly stri
   const survivor = running.find((member) => labelOf(member) === best) ?? (running.length === 1 ? running[0] : undefined);
   const couldFormQuorum = lost.length > 0 && lost.length >= majority(voters.length);
   return {
-    title: 'only if the members cannot be started: recover the cluster on one host',
+    title: 'only if the members cannot be started: recover the cluster',
     why: LAST_RESORT,
     where: survivor === undefined ? where : locationOf(survivor),
     commands: [warden('recover')],
@@ -159,7 +159,10 @@ export function onlyVoterSteps(condition: string, why: string, facts: AdviceFact
 /** A backup is kept as suspect if the database of the last available member is damaged. */
 export const suspectSteps: Adviser = ({ steps = [] }, facts) => [
   ...steps,
-  ...onlyVoterSteps('only if the next backup is suspect too', 'its database is then damaged, and no other member has the data', facts),
+  ...asFurtherWay(
+    'if the next backup is suspect too',
+    onlyVoterSteps('only if the next backup is suspect too', 'its database is then damaged, and no other member has the data', facts),
+  ),
 ];
 
 export function goBackCommandOf(source: readonly string[], { host, warden }: AdviceFacts): Pick<Step, 'where' | 'commands' | 'answer'> {
@@ -185,6 +188,7 @@ export function startStep(member: Member, { host, warden }: Pick<AdviceFacts, 'h
   return {
     title,
     why: `${label} does not respond: ${member.error?.message ?? 'the reason is unknown'}`,
+    isRoutine: true,
     where: locationOf(member),
     commands,
     notes: [

@@ -1,5 +1,6 @@
 /** Advice for NOSPACE recovery. Each command is checked with the maintenance planner first. */
 import { type OperatorDecision, recoveryAdviceOf } from '../../maintenance/planner/plan.ts';
+import { asFurtherWay } from '../../step.ts';
 import { learnerSteps } from './members.ts';
 import type { Adviser } from './types.ts';
 
@@ -56,7 +57,7 @@ export const spaceSteps: Adviser = (finding, facts) => {
     notes: hint === undefined ? [] : [hint],
     decision: true,
   };
-  return recovery.decision === 'space' ? [decision, ...steps] : [decision];
+  return recovery.decision === 'space' ? [decision, ...asFurtherWay('to raise the quota', steps)] : [decision];
 };
 
 /** The same step as that of {@link spaceSteps}, so that it is listed once. */

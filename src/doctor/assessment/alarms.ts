@@ -19,7 +19,7 @@ export function probedAlarm(alarm: Alarm, { alarms, members }: ClusterView): Fin
   const nameOf = (id: bigint): string => labelOf(members.find((member) => member.id === id) ?? { id, name: '' });
   if (alarm === 'NOSPACE') {
     const subject = ids.map(nameOf).join(', ');
-    return [{ ...alarmFinding(alarm, ` for ${subject}`), subject }];
+    return [{ ...alarmFinding(alarm, ` for ${subject}`), subject, cause: `the database of ${subject} exceeded its quota` }];
   }
   const names = ids.filter((id) => id !== 0n).map(nameOf);
   return [alarmFinding(alarm, names.length === 0 ? ', but names no member' : ` for ${names.join(', ')}`)];

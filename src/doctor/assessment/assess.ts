@@ -113,17 +113,19 @@ export interface Fault {
   readonly codes: readonly FindingCode[];
   /** The message to print if none of those findings is present. */
   readonly otherwise: string;
+  /** An outage, or a cause on this host, explains it too. */
+  readonly followsOutage?: true;
 }
 
 /** The finding for a member can be more specific than "unhealthy". */
-const UNHEALTHY_CODES = ['member-down', 'no-spare-member', 'foreign-member', 'removed-member', 'endpoint-silent'] as const;
+export const UNHEALTHY_CODES = ['member-down', 'no-spare-member', 'foreign-member', 'removed-member', 'endpoint-silent'] as const;
 /** These explain a probe that reached no member. */
 const UNPROBED_CODES = [...CERTIFICATE_FAULT_CODES, 'cluster-unreachable', 'no-quorum'] as const;
 
 /** @param unhealthy the names of the members whose probe failed */
 export function clusterFaults({ findings }: Assessment, view: ClusterView | undefined, unhealthy: readonly string[]): Fault[] {
   const faults = findings.filter(failsCluster).map(faultOf);
-  if (view === undefined) return [...faults, { codes: UNPROBED_CODES, otherwise: 'the members cannot be queried' }];
+  if (view === undefined) return [...faults, { codes: UNPROBED_CODES, otherwise: 'the members cannot be queried', followsOutage: true }];
 
   const quorum = knownQuorum(view);
   if (quorum === undefined) faults.push({ codes: [], otherwise: QUORUM_UNKNOWN });
@@ -153,7 +155,7 @@ function memberFaults({ members }: ClusterView, unhealthy: readonly string[]): F
   const down = unhealthy.filter((name) => presenceOf(name) !== 'unknown' && presenceOf(name) !== 'connected');
   const faults: Fault[] = [];
   if (unreached.length > 0) faults.push({ codes: [], otherwise: `${unreached.join(', ')} cannot be queried from this host` });
-  if (down.length > 0) faults.push({ codes: UNHEALTHY_CODES, otherwise: `unhealthy members: ${down.join(', ')}` });
+  if (down.length > 0) faults.push({ codes: UNHEALTHY_CODES, otherwise: `unhealthy members: ${down.join(', ')}`, followsOutage: true });
   return faults;
 }
 
@@ -213,7 +215,7 @@ function withRemedyOf(doctorFindings: readonly Finding[], finding: Finding): Fin
   const same = doctorFindings.find(
     ({ code, subject }) => code === finding.code && (subject === finding.subject || finding.subject === undefined),
   );
-  return same === undefined ? finding : { ...same, measured: finding.measured };
+  return same === undefined ? finding : { ...same, measured: finding.measured, cause: finding.cause };
 }
 
 function memberFindings(view: ClusterView | undefined, mode: MonitoringFacts['mode']): Finding[] {

@@ -5,7 +5,7 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails } from '../../errors.ts';
 import { BLOCKED_HINT, isHang } from '../../etcd/cluster/voters.ts';
-import { memberErrorOf, probeFailureOf } from '../../etcd/error-causes.ts';
+import { isRefusedEverywhere, memberErrorOf, probeFailureOf } from '../../etcd/error-causes.ts';
 import { isCertificateFault } from '../../telemetry/findings/certificates.ts';
 import { UNREACHED_TEXT } from '../../telemetry/findings/members.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
@@ -71,7 +71,8 @@ function cutOffFinding(error: Error): Finding {
 /** With a single endpoint, it is unknown whether other members are healthy. */
 function downFinding(endpoints: readonly string[], error: Error): Finding {
   const detail = isHang(memberErrorOf(error)) ? `${error.message}; ${BLOCKED_HINT}` : error.message;
-  const finding: Finding = { ...noQuorum(outageSummary(error), detail), ...(!showsLostQuorum(error) && { isUnreached: true }) };
+  const cause = isRefusedEverywhere(error) ? `nothing listens at ${endpoints.join(', ')}` : detail;
+  const finding: Finding = { ...noQuorum(outageSummary(error), detail), cause, ...(!showsLostQuorum(error) && { isUnreached: true }) };
   if (endpoints.length > 1) return finding;
   return {
     ...finding,
@@ -95,5 +96,5 @@ export function monitoredOutage({ failedProbe, maintenance, doctorFindings }: Mo
 }
 
 function noQuorum(summary: string, detail: string): Finding {
-  return { code: 'no-quorum', measured: `${summary}: ${detail}`, summary };
+  return { code: 'no-quorum', measured: `${summary}: ${detail}`, summary, cause: detail };
 }

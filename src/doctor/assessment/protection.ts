@@ -2,7 +2,7 @@
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import type { RestoreDanger } from '../../telemetry/findings/types.ts';
 import { evaluateRejections } from '../backups/evaluate.ts';
-import type { BackupFacts } from '../backups/facts.ts';
+import { type BackupFacts, hasRecentCopy } from '../backups/facts.ts';
 import type { Finding } from '../types.ts';
 
 /** `limited` and `exposed` follow from the worst `endangersRestore` of the findings. `unknown`: the backups are off, or not listed. */
@@ -33,9 +33,4 @@ export function protectionOf(findings: readonly Finding[], backups: BackupFacts 
 export function restoreDangerOf({ code, isShortfall, lacksData }: Pick<Finding, 'code' | 'isShortfall' | 'lacksData'>): RestoreDanger {
   if (lacksData === true) return 'yes';
   return isShortfall === true ? 'partly' : (FINDINGS[code].endangersRestore ?? 'no');
-}
-
-function hasRecentCopy({ inventory, maxAgeMs }: BackupFacts, nowMs: number): boolean {
-  const verified = inventory?.newestVerified;
-  return verified !== undefined && nowMs - verified.timeMs <= maxAgeMs;
 }

@@ -13,7 +13,7 @@ import { command as shellCommand, command, optionalFlag } from '../../util/quote
 import { formatDurationShort } from '../../util/units.ts';
 import { failedDrill, overdueMs } from '../../verify/drill-summary.ts';
 import type { Finding } from '../types.ts';
-import { type BackupFacts, type DrillFacts, failureText, type StoresInventory } from './facts.ts';
+import { type BackupFacts, type DrillFacts, failureText, hasRecentCopy, type StoresInventory } from './facts.ts';
 
 /** A different host may have taken the backup, and its clock may be off by this much. */
 const CLOCK_SKEW_MS = 5 * 60_000;
@@ -97,7 +97,7 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
 
 function firstBackupAdvice({ cluster }: BackupFacts): Partial<Finding> {
   const backup = shellCommand('etcd-warden', 'backup', ...optionalFlag('--cluster', cluster));
-  return { isFinal: true, steps: [{ title: 'back up the restored cluster', commands: [backup], answer: '"complete"' }] };
+  return { isFinal: true, isRestored: true, steps: [{ title: 'take a backup', commands: [backup], answer: '"complete"' }] };
 }
 
 function disagreementFinding({ reason, wrong = [] }: NonNullable<BackupFacts['disagreement']>): Finding {
@@ -122,6 +122,7 @@ function evaluateStoresAndAge(facts: BackupFacts, nowMs: number): Finding[] {
 function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
   const { newest, newestComplete, inventory, maxAgeMs, counted = 'complete' } = facts;
   const unlisted = unlistedText(facts);
+  const coverage: Partial<Finding> = hasRecentCopy(facts, nowMs) ? { hasRecentCopy: true } : {};
   if (newestComplete === undefined) {
     if (unlisted !== undefined) {
       const measured = `the newest ${counted} backup is unknown: ${unlisted}${lastFailure(facts)}`;
@@ -129,7 +130,9 @@ function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
     }
     if (newest === undefined && inventory?.rejection !== undefined)
       return [{ code: 'no-backup', isUnsigned: true, measured: `${inventory.rejection}${lastFailure(facts)}` }];
-    return [{ code: 'no-backup', measured: `there is no ${counted} backup${partialText(inventory)}${lastFailure(facts)}` }];
+    if (newest === undefined && inventory?.isRecovered === true)
+      return [{ code: 'no-backup', isRestored: true, measured: `all stored backups are from before the recovery${lastFailure(facts)}` }];
+    return [{ code: 'no-backup', ...coverage, measured: `there is no ${counted} backup${partialText(inventory)}${lastFailure(facts)}` }];
   }
   const { id, timeMs } = newestComplete;
   const ageMs = nowMs - timeMs;
@@ -137,7 +140,7 @@ function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
     const partial = newest !== undefined && newest.timeMs > timeMs ? partialText(inventory) : '';
     const age = `${formatDurationShort(ageMs)} old, the limit is ${formatDurationShort(maxAgeMs)}`;
     const subject = unlisted === undefined ? `the newest ${counted} backup` : `${unlisted}; the newest known ${counted} backup`;
-    return [{ code: 'too-old', measured: `${subject} is ${age}${partial}${lastFailure(facts)}` }];
+    return [{ code: 'too-old', ...coverage, measured: `${subject} is ${age}${partial}${lastFailure(facts)}` }];
   }
   if (ageMs >= -CLOCK_SKEW_MS) return [];
   const measured = `the timestamp of the newest backup is ${formatDurationShort(-ageMs)} in the future: a clock is or was wrong`;
@@ -178,7 +181,7 @@ function evaluateStores(facts: BackupFacts, nowMs: number): Finding[] {
     if (error !== undefined) {
       // This is usually a disk that is not mounted. Retries do not help, so report it before the backups get too old.
       if (error.code === 'store-missing')
-        return [{ code: 'store-missing', subject: store, measured: `store ${store}: ${failureText(error)}` }];
+        return [{ code: 'store-missing', subject: store, measured: `store ${store}: ${failureText(error)}`, cause: error.message }];
       // A slow store has not failed: the inventory just did not wait for it.
       if (error.code === 'store-slow') return [];
       if (jobFault !== undefined)

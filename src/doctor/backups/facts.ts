@@ -36,7 +36,7 @@ export interface BackupFacts {
 
 export interface StoresInventory extends Pick<
   BackupInventory,
-  'newestVerified' | 'damagedNewest' | 'changeLogBreak' | 'losses' | 'directories' | 'window' | 'mismatch'
+  'newestVerified' | 'damagedNewest' | 'changeLogBreak' | 'losses' | 'directories' | 'window' | 'mismatch' | 'isRecovered'
 > {
   readonly stores: readonly Pick<BackupInventory['stores'][number], 'store' | 'newestVerifiedMs' | 'missing' | 'rejections' | 'error'>[];
   readonly verification: Pick<BackupInventory['verification'], 'failed'>;
@@ -63,4 +63,10 @@ export interface Failure {
 
 export function failureText({ message, hint }: Failure): string {
   return hint === undefined ? message : `${message.replace(/\.$/, '')}; ${hint}`;
+}
+
+/** Whether any store has a recent verified backup. */
+export function hasRecentCopy({ inventory, maxAgeMs }: BackupFacts, nowMs: number): boolean {
+  const verified = inventory?.newestVerified;
+  return verified !== undefined && nowMs - verified.timeMs <= maxAgeMs;
 }

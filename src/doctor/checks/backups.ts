@@ -106,12 +106,12 @@ async function checkBackups(
   // The newest backup warns of the same store, but this host has just checked it.
   const isEphemeral = ({ code }: Finding): boolean => code === 'store-ephemeral';
   const assessed = settings.findings.some(isEphemeral) ? assessment.findings.filter((each) => !isEphemeral(each)) : assessment.findings;
+  const limits = [...notes, ...(inventory.window?.limits ?? []).map(({ message }) => message)];
   const report = reportOf('backups', {
     measured: [
       ageText(assessment.counted, nowMs),
       ...keysText(facts),
-      ...notes,
-      ...(inventory.window?.limits ?? []).map(({ message }) => message),
+      ...limits,
       ...writeTests.flatMap(({ note }) => note ?? []),
       ...settings.notes,
     ].join('; '),
@@ -129,7 +129,7 @@ async function checkBackups(
       ...stores.filter((store) => listed.has(store.name) && isLate(store)).map(({ name }) => `store ${name}, which has stopped responding`),
     ],
   });
-  return { ...report, notes: unmanaged.map(({ message }) => message) };
+  return { ...report, limits, notes: unmanaged.map(({ message }) => message) };
 }
 
 async function readCopyFacts({ cluster, context }: CheckContext, catalog: Catalog, facts: BackupFacts): Promise<DueCopyFacts> {
@@ -148,7 +148,14 @@ function nothingListed(inventory: BackupInventory, stores: readonly Store[], kno
     if (error === undefined) return [];
     const failure = error.code === 'store-missing' ? 'store-missing' : 'store-refuses';
     const code = late.includes(store) ? 'backups-unknown' : failure;
-    return [{ code, subject: store, measured: `store ${store} cannot be listed: ${failureText(error)}` }];
+    return [
+      {
+        code,
+        subject: store,
+        measured: `store ${store} cannot be listed: ${failureText(error)}`,
+        ...(code === 'store-missing' && { cause: error.message }),
+      },
+    ];
   });
   return reportOf('backups', {
     measured: 'unknown',

@@ -231,3 +231,10 @@ test('a member that has moved, and cannot catch up, gets its URL updated through
     'etcdctl --endpoints=http://10.0.0.2:2379 member update a1 --peer-urls=http://10.0.0.9:2380',
   );
 });
+
+test('root is not told to use sudo if a timeout has hidden the data and the log', () => {
+  const unseen: HostFacts = { ...STOPPED, unitState: undefined, disk: undefined, gaps: ['its log: timed out'] };
+  const commandsOf = (facts: HostFacts) => causeOf(facts)?.steps.flatMap(({ commands }) => commands);
+  expect(commandsOf(unseen)).toEqual(['sudo etcd-warden doctor']);
+  expect(commandsOf({ ...unseen, isRoot: true })).toEqual(['etcd-warden doctor']);
+});

@@ -353,7 +353,9 @@ const stopped: Rule = (facts) => {
     };
   if (disk === undefined && log === undefined && unitState !== 'inactive' && facts.gaps.length > 0) {
     const asRoot = { title: 'find out why, as root', commands: ['sudo etcd-warden doctor'], decision: true };
-    return { code: 'etcd-stopped', message: `${label} is not running${unitState ? ` (${unitState})` : ''}`, steps: [asRoot] };
+    // Root has met a timeout, or an etcd whose data and log are elsewhere.
+    const steps = facts.isRoot === true ? [readLogStep(facts), { ...RUN_AGAIN, decision: true }] : [asRoot];
+    return { code: 'etcd-stopped', message: `${label} is not running${unitState ? ` (${unitState})` : ''}`, steps };
   }
   if (obstacles.some(({ code }) => code === 'unit-disabled'))
     return { code: 'unit-disabled', message: `${label} is stopped, and does not start at boot`, steps: [], starts: true };

@@ -113,7 +113,7 @@ async function gatherHostFacts(instance: EtcdInstance, options: PeerOptions, cal
   const unseen = [facts.disk === undefined && 'data directory', facts.log === undefined && 'log'].filter(Boolean);
   const asUser =
     unseen.length === 0 ? [] : [`this user cannot read the ${unseen.join(' or ')} of ${instance.label}: run \`doctor\` as root`];
-  return { ...facts, gaps: isRoot() ? gaps : asUser };
+  return { ...facts, isRoot: isRoot(), gaps: isRoot() ? gaps : asUser };
 }
 
 /** @returns an empty list if the disk does not name them in time */

@@ -69,6 +69,7 @@ export function peerSteps(peers: Pick<Peers, 'others' | 'haveQuorum' | 'lostUrl'
   const lost: Step = {
     ...recoverStep('only if those hosts are permanently lost: recover the cluster on this host'),
     notes: [`first make sure that ${off.join(', ')} stay off, and then confirm that with --lost ${off.join(',')}`],
+    furtherWay: 'if those hosts are permanently lost',
     decision: true,
   };
   return [
@@ -100,7 +101,14 @@ function movedSteps({ others, lostUrl }: Pick<Peers, 'others' | 'lostUrl'>): Ste
     `add those values here, so that the newest data is used, and ${command('--lost', absent.map(({ name }) => name).join(','))} for the old addresses`,
     'if `recover` finds newer data on another host, run it there, and join that host from all others',
   ];
-  return [moveBack, { ...recoverStep('otherwise: recover the cluster at the new addresses'), notes, decision: true }];
+  return [
+    moveBack,
+    {
+      ...recoverStep('otherwise: recover the cluster at the new addresses'),
+      notes,
+      decision: true,
+    },
+  ];
 }
 
 export function peerText({ name, url, state, detail }: Peer): string {

@@ -23,6 +23,8 @@ export interface HostFacts {
   readonly disk: DiskFacts | 'hangs' | undefined;
   readonly log: LastRun | undefined;
   readonly peers: Peers;
+  /** Permissions are then no reason for a gap. */
+  readonly isRoot?: boolean;
   /** What could not be seen, and why. */
   readonly gaps: readonly string[];
 }

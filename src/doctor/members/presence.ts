@@ -37,6 +37,7 @@ export function absences({ view }: MembersObservation): Condition[] {
         code: spare === 0 ? 'no-spare-member' : 'member-down',
         subject: names,
         measured: `${why}; ${left}`,
+        cause: [...down.map(causeOfAbsence), spare === 0 ? respondingText(view) : left].join('; '),
         evidence,
         ...(down.every(({ reachable }) => reachable)
           ? remedyWithNote(
@@ -67,6 +68,7 @@ function noQuorum(view: ClusterView): Condition {
     finding: {
       code: 'no-quorum',
       measured,
+      cause: [measured, ...unreachable.filter((member) => !isUnknown(member, view)).map(causeOfAbsence)].join('; '),
       evidence: unreachable.map((member) =>
         isUnknown(member, view) ? `${memberText(labelOf(member))} ${unknownText(member)}` : whyMissing(member),
       ),
@@ -90,6 +92,12 @@ export function isExcluded({ reachable, learner, error, status }: Member): boole
 
 function isPresent(member: Member, view: Pick<ClusterView, 'strays'>): boolean {
   return member.reachable ? member.error === undefined : isUnknown(member, view);
+}
+
+function causeOfAbsence(member: Member): string {
+  const { started, error, askedAt } = member;
+  const isRefused = started && error?.connection === 'refused' && askedAt !== undefined;
+  return isRefused ? `${memberText(labelOf(member))} refuses connections at ${askedAt}` : whyMissing(member);
 }
 
 function whyMissing(member: Member): string {

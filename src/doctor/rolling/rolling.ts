@@ -4,7 +4,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
 import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { type NewSetting, writtenSettings } from '../../platform/settings.ts';
-import type { Step } from '../../step.ts';
+import { asFurtherWay, type Step } from '../../step.ts';
 import { plural } from '../../util/words.ts';
 import { quote } from '../../util/quote.ts';
 import { findLocalMembers } from '../local-members.ts';
@@ -27,7 +27,8 @@ export async function planRollout(
 ): Promise<readonly Step[]> {
   const { cluster, context, view } = checkContext;
   const steps = rollingSteps({ cluster, context, view, host: await detectHostSetup(checkContext), rounds, unchanged });
-  return withPrecautions(steps, restartHazards(await findLocalMembers(cluster, view, context.signal)));
+  const hazards = restartHazards(await findLocalMembers(cluster, view, context.signal));
+  return asFurtherWay('to change the settings, one member at a time', withPrecautions(steps, hazards));
 }
 
 // Orders a rolling change: one member at a time, the leader last. Leadership is transferred first, because an election

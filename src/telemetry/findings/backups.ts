@@ -14,6 +14,13 @@ export const UNSIGNED_TEXT = {
   why: 'Restores ignore these backups, so they do not protect the cluster.',
 } as const;
 
+/** Replaces the text of `no-backup` and `generation-unaccepted` between a restore or a recovery and the next backup. */
+export const RESTORED_TEXT = {
+  title: 'the restored cluster has no backup yet',
+  why: 'The earlier backups can still be restored, but they lack all that was written since.',
+  ...actWithNote('Run `etcd-warden backup`.', 'A daemon takes one automatically.'),
+} as const;
+
 const TRACKED_BY_DAEMON = { scope: 'backups', foundBy: 'daemon', standby: false, notify: 'if-lasting', alert: 'active-daemon' } as const;
 
 const REPORTED_BY_COMMAND = {
@@ -119,7 +126,10 @@ export const BACKUP_FINDINGS = {
     endangersRestore: 'no',
     title: 'a store cannot be read',
     why: 'New backups go only to the other stores, which prune backups in the meantime only if they run short of space.',
-    act: 'Fix the connection or the permissions: `etcd-warden config check --connect` shows the cause. The daemon or the next `run --once` then copies the missing backups.',
+    ...actWithNote(
+      'Fix the connection or the permissions: `etcd-warden config check --connect` shows the cause.',
+      'The daemon or the next `run --once` then copies the missing backups.',
+    ),
     behavior: { scope: 'store', foundBy: 'daemon', needs: ['its-store'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'store-refuses': {
@@ -127,7 +137,7 @@ export const BACKUP_FINDINGS = {
     endangersRestore: 'no',
     title: 'a store rejects new backups',
     why: 'The next backup will not reach this store.',
-    act: 'Fix the reported cause. `etcd-warden config check --connect` retests all stores.',
+    ...actWithNote('Fix the reported cause.', '`etcd-warden config check --connect` retests all stores.'),
     behavior: { ...REPORTED_BY_COMMAND, needs: ['any-store'] },
   },
   'root-role-missing': {
@@ -297,6 +307,7 @@ export const BACKUP_FINDINGS = {
     title: 'the keys for encrypted data are unknown',
     why: 'Without these encryption keys, a restored API server cannot read the encrypted objects. Recovery then depends on a copy of the keys outside the cluster.',
     act: "Let etcd-warden read the API server's encryption configuration: docs/reference/backups.md. In the Helm chart, set `controlPlane.encryptionConfig` to its path on the nodes. The systemd service needs it as a credential: docs/reference/systemd.md. If the file is not found, set `kubernetes.encryptionConfig`. `kubernetes.checkKeys: false` disables this check.",
+    lasting: 'set kubernetes.encryptionConfig',
     behavior: { ...TRACKED_BY_DAEMON, needs: ['any-store'] },
   },
   'files-incomplete': {
@@ -321,6 +332,7 @@ export const BACKUP_FINDINGS = {
     title: 'the backups can restore the cluster, but not rebuild it',
     why: 'A new control plane needs the CA and the service account key. With other ones, it rejects all nodes and tokens.',
     act: 'Store these files with `backup.files` (docs/guides/backups.md), or in the Helm chart with `controlPlane.backupFiles=true`. If you keep them elsewhere, set `kubernetes.checkFiles: false`. The next backup clears this finding.',
+    lasting: 'set backup.files',
     behavior: { ...TRACKED_BY_DAEMON, needs: ['any-store', 'step:host-files'] },
   },
   'files-of-other-cluster': {
@@ -416,6 +428,7 @@ export const BACKUP_FINDINGS = {
     title: 'a bucket keeps deleted backups',
     why: 'The bucket has versioning enabled, but no lifecycle rule that expires noncurrent versions. Deleted backups therefore still incur storage costs.',
     act: 'Add a lifecycle rule that expires noncurrent versions: docs/guides/stores.md.',
+    lasting: 'add a rule that expires old versions',
     behavior: { ...REPORTED_BY_COMMAND, needs: ['its-store'] },
   },
   'default-event-hold': {
@@ -424,6 +437,7 @@ export const BACKUP_FINDINGS = {
     title: 'a bucket holds every backup indefinitely',
     why: 'The bucket puts an event hold on every new object. Such a hold lasts until it is released, and etcd-warden releases none. So `prune` removes nothing, and the storage costs keep growing.',
     act: 'Give the bucket a fixed default retention period instead, and release the holds of old backups: docs/reference/stores.md.',
+    lasting: 'use a fixed retention period',
     behavior: { ...REPORTED_BY_COMMAND, needs: ['its-store'] },
   },
   'store-ephemeral': {
@@ -440,6 +454,7 @@ export const BACKUP_FINDINGS = {
     title: 'backups are on the same disk as etcd',
     why: "Writing a backup delays etcd's WAL writes, which can trigger a leader election. If the disk fails, both the data and these backups are lost.",
     act: 'Keep backups on a different disk or in an object store. Until then, limit the write rate with `backup.maxRate`.',
+    lasting: 'keep them on another disk or host',
     behavior: {
       scope: 'store',
       foundBy: 'doctor',

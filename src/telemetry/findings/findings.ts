@@ -1,5 +1,5 @@
 /** All findings that etcd-warden can report. Scripts, alerts and notification receivers match on the codes. */
-import { BACKUP_FINDINGS, SHORTFALL_TEXT, UNSIGNED_TEXT } from './backups.ts';
+import { BACKUP_FINDINGS, RESTORED_TEXT, SHORTFALL_TEXT, UNSIGNED_TEXT } from './backups.ts';
 import { CERTIFICATE_FINDINGS } from './certificates.ts';
 import { DAEMON_FINDINGS } from './daemon.ts';
 import { HOST_FINDINGS, LOG_FINDINGS } from './host.ts';
@@ -49,15 +49,18 @@ export function findingTextOf({
   isUnreached,
   isShortfall,
   isUnsigned,
+  isRestored,
 }: {
   readonly code: FindingCode;
   readonly isUnreached?: true;
   readonly isShortfall?: true;
   readonly isUnsigned?: true;
+  readonly isRestored?: true;
 }): FindingText {
-  const { behavior: _behavior, endangersRestore: _danger, ...text } = FINDINGS[code];
+  const { behavior: _behavior, endangersRestore: _danger, lasting: _lasting, ...text } = FINDINGS[code];
   if (isShortfall === true) return { ...text, ...SHORTFALL_TEXT };
   if (isUnsigned === true) return { ...text, ...UNSIGNED_TEXT };
+  if (isRestored === true) return { ...text, ...RESTORED_TEXT };
   return isUnreached === true ? { ...text, ...UNREACHED_TEXT } : text;
 }
 

@@ -128,6 +128,7 @@ export const QUOTA_FINDINGS = {
     title: 'the quota is larger than etcd recommends',
     why: 'etcd recommends at most 8 GiB: with more data, adding or replacing a member and restoring take longer, and etcd can become slower.',
     act: 'Keep the database small: delete unneeded keys, or move some clients to another cluster.',
+    lasting: 'lower it if the data allows',
     behavior: OF_DATABASE_SIZE,
   },
 } as const satisfies Readonly<Record<string, FindingRow>>;

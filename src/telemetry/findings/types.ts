@@ -29,6 +29,8 @@ export interface FindingRow extends FindingText {
   readonly behavior: Behavior;
   /** Default: `no`. */
   readonly endangersRestore?: RestoreDanger;
+  /** Marks a warning about the setup, which stays until an operator changes that. A screen gives it one line, with this remedy. */
+  readonly lasting?: string;
 }
 
 /** For a finding about backups, no default is safe. */

@@ -220,7 +220,10 @@ describe('files stored with a backup', () => {
     ]);
     expect(readFileSync(metrics, 'utf8')).toContain('etcd_warden_backup_files_missing{cluster="main"} 2');
     expect(readFileSync(metrics, 'utf8')).toContain('etcd_warden_run_failed{cluster="main",code="backup-failed"} 1');
-    expect(await warden(instance, 'status')).toMatchObject({ code: 1, stdout: expect.stringContaining('FALLS SHORT') });
+    expect(await warden(instance, 'status')).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('problem: the newest backup falls short'),
+    });
   });
 
   test('are verified, copied and removed with their backup', async () => {

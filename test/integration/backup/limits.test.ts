@@ -128,7 +128,10 @@ test('a backup falls short only while clients have keys in v2, and none in v3', 
   await cluster.etcdctl(['del', '--prefix', '/app']);
   await cluster.etcdctl(['del', '--prefix', '/registry']);
   expect(await backUp()).toEqual({ code: 3, shortfalls: ['only-v2-data'] });
-  expect(await warden('v2-only', 'status')).toMatchObject({ code: 1, stdout: expect.stringContaining('FALLS SHORT') });
+  expect(await warden('v2-only', 'status')).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('problem: the newest backup falls short'),
+  });
 
   // The directory `service` stays.
   await v2('DELETE', 'service/pg');

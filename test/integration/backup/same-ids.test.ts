@@ -101,6 +101,6 @@ test('status and doctor do not report a cluster as protected by the backups of a
   await using other = await startCluster({ minor: '3.6', members: 1 });
   const from = ['--endpoints', other.endpoints[0]!, '--from', join(directory, 'store')];
   const status = await runInProcess(['status', ...from]);
-  expect(status).toMatchObject({ code: 1, stdout: expect.stringMatching(/NOT PROTECTED: .*the cluster ID is/) });
+  expect(status).toMatchObject({ code: 1, stdout: expect.stringMatching(/do not belong to this cluster: .*the cluster ID is/) });
   expect((await runInProcess(['doctor', ...from])).stdout).toContain('the stored backups do not belong to this cluster');
 });

@@ -77,7 +77,7 @@ describe('from backup to delete', () => {
     const status = await runWarden(['status', '--endpoints', cluster.endpoints.join(','), ...from, '--quiet']);
     expect(status).toMatchObject({ code: 0, stderr: '' });
     expect(status.stdout).toMatch(
-      /^cluster default \([\da-f]+\): has quorum, leader m1, term \d+, etcd 3\.\d+\.\d+\nMEMBER .*\nm1 .* leader [^]*\n\nnewest verified backup: /,
+      /^cluster default \([\da-f]+\): has quorum, leader m1, term \d+, etcd 3\.\d+\.\d+\nMEMBER .*\nm1 .* leader [^]*\n\nprotected since .*\nnewest verified backup: /,
     );
     expect(status.stdout).toContain(`${id}, `);
     const copied = await runWarden(['copy', id.slice(0, 18), '--from', store, '--to', join(directory, 'other'), '--quiet']);

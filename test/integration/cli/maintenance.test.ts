@@ -192,10 +192,10 @@ describe('three members', () => {
   });
 
   test('status shows sizes, the quota, the last defragmentation and the next maintenance', async () => {
-    const { code, printed } = await warden(cluster, ['status', '--from', join(directory, 'nowhere')]);
+    const { code, printed } = await warden(cluster, ['status', '--verbose', '--from', join(directory, 'nowhere')]);
     const text = printed.join('\n');
     expect(code).toBe(1); // There is no backup.
-    expect(text).toMatch(/^cluster default \([0-9a-f]+\): has quorum, leader m\d, term \d+, etcd 3\.6\.\d+\nMEMBER /);
+    expect(text).toMatch(/^cluster default \([0-9a-f]+\): has quorum, leader m\d, term \d+, etcd 3\.6\.\d+\nMEMBER /m);
     expect(text).toMatch(/^m1 .* 16\.0 MiB +\d+% .* ago +-$/m);
     expect(text).toContain('quota: reported by the members');
     expect(text).toMatch(/^compacted: to revision \d+ of \d+; last compacted by etcd-warden \S+ ago, to revision \d+$/m);
@@ -345,7 +345,7 @@ describe('one member', () => {
       });
     }
     const { printed } = await warden(single, ['status', '--from', join(directory, 'nowhere')]);
-    expect(printed.join('\n')).toMatch(/^CORRUPT: /);
+    expect(printed.join('\n')).toMatch(/^problem: the CORRUPT alarm is active$/m);
     expect((await single.alarms()).map(({ type }) => type)).toContain('CORRUPT');
   });
 });

@@ -87,12 +87,12 @@ test('commands in all output quote the member name', async () => {
   ];
   await cluster.members[2]!.kill();
   printed.push(
-    await expectQuoted('status', '--from', store),
+    await expectQuoted('status', '--verbose', '--from', store),
     await expectQuoted('member', 'list'),
     await expectQuoted('member', 'add', 'm4', '--peer-urls', 'http://127.0.0.1:1', '--dry-run'),
     await expectQuoted('member', 'replace', NAME, '--dry-run'),
     await expectQuoted('defrag', '--all', '--dry-run'),
-    await expectQuoted('doctor', '--from', store),
+    await expectQuoted('doctor', '--verbose', '--from', store),
   );
   expect(printed.join('\n')).toContain(`etcd-warden member replace '${NAME}'`);
   expect(printed.join('\n')).toContain(`member add '${NAME}'`);

@@ -140,8 +140,8 @@ describe('a terminal', () => {
       inTerminal(80, ['status', ...target], { TERM: 'dumb' }),
       shell(`script -qec ${quote(`${line} | cat`)} /dev/null`, { TERM: 'xterm' }).then(({ stdout }) => stdout),
     ]);
-    expect(doctor).toContain('\u001b[31mBAD\u001b[39m: ');
-    expect(status).toContain('\u001b[31mexit code 1\u001b[39m: ');
+    expect(doctor).toContain('\u001b[31mproblem\u001b[39m: ');
+    expect(status).toContain('\u001b[31mproblem\u001b[39m: ');
     for (const text of plain) {
       expect(text).toContain('20261109T');
       expect(text).not.toMatch(COLOR);

@@ -89,7 +89,7 @@ test('`status` and `doctor` fail after the loss of a segment, until the daemon h
   rmSync(segments.toSorted().at(-1)!);
 
   const status = await run(of, 'status');
-  expect(status).toMatchObject({ code: 1, stdout: expect.stringContaining('exit code 1: the newest changes cannot be restored') });
+  expect(status).toMatchObject({ code: 1, stdout: expect.stringContaining('problem: the newest changes cannot be restored') });
   expect(status.stdout).not.toContain('protected since');
   expect((await run(of, 'doctor', '--json')).stdout).toContain('changes-broken');
 

@@ -34,7 +34,7 @@ test('status shows the schedule of the running daemon, and warns until an edited
   expect(code).toBe(0);
   expect(stdout).toMatch(/02:00 UTC, by the active daemon\nwarning: the daemon has not loaded the changes/);
   const doctor = await runInProcess(['doctor', '--config', daemon.configFile]);
-  expect(doctor.stdout).toMatch(/^warning: the daemon has not loaded the changes/);
+  expect(doctor.stdout).toMatch(/^warning: the daemon has not loaded the changes/m);
 
   daemon.kill('SIGHUP');
   await until(

@@ -55,7 +55,7 @@ describe('members that have diverged', () => {
 
     const status = await warden('status', '--cluster-only');
     expect(status.code).toBe(1);
-    expect(status.stdout).toMatch(/^MEMBERS HAVE DIVERGED: .* m1, m2 at revision 8 .*; m3 at revision 5 [^]*member replace m3 /);
+    expect(status.stdout).toMatch(/^problem: members have diverged.*\n.* m1, m2 at revision 8 .*; m3 at revision 5 [^]*member replace m3 /);
     expect((await warden('compact', '--keep', '1', '--yes')).stdout).toContain('refused (members-disagree)');
     expect((await replace('m3')).stdout).toContain('broken (different-data)');
     expect((await replace('m1')).code).toBe(14);
@@ -147,6 +147,6 @@ test('a member that drops writes after its WAL was deleted is reported, and its 
   ]);
   expect(doctor.code).toBe(15);
   expect(doctor.stdout).toMatch(/WAL was deleted[^]*failed proposals[^]*backup --accept-cluster[^]*restore --latest --plan/);
-  expect([status.code, status.stdout]).toEqual([1, expect.stringMatching(/^READS WORK, BUT WRITES TIME OUT/)]);
+  expect([status.code, status.stdout]).toEqual([1, expect.stringMatching(/^problem: reads work, but writes time out/)]);
   expect(await cluster.revision()).toBe(revision);
 });

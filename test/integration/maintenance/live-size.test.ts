@@ -36,7 +36,7 @@ test('objects that fill the quota with half-empty pages are not taken for histor
   const flags = ['--endpoints', cluster.endpoints[0]!, '--state-dir', temporaryDirectory('live-size')];
 
   const status = await runInProcess(['status', '--cluster-only', ...flags]);
-  expect(status.stdout).toMatch(/1\. delete unneeded keys, or raise the quota[^]*\/reports\//);
+  expect(status.stdout).toMatch(/next: delete unneeded keys, or raise the quota[^]*\/reports\//);
   const { code, stdout } = await runInProcess(['defrag', '--all', '--yes', '--no-coordinate', ...flags]);
   expect([code, stdout]).toEqual([14, expect.stringMatching(/refused \(live-data\)[^]*delete unneeded keys/)]);
   expect(stdout).not.toContain('defragmented');

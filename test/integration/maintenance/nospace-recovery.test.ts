@@ -100,7 +100,7 @@ test('with a quota full of live keys no member is defragmented, the output says 
     runWarden([...args, '--endpoints', cluster.endpoints.join(',')]);
   const status = async (): Promise<string> => (await runOnCluster('status', '--cluster-only')).stdout;
   const live =
-    /^NOSPACE: [^\n]*\n[\d.]+ MiB are in use: (?:more than |about )?[\d.]+ MiB of live data \(\d+ keys\)[^]*1\. delete unneeded keys, or raise the quota/;
+    /^problem: the NOSPACE alarm[^]*next: delete unneeded keys, or raise the quota[^]*\n[\d.]+ MiB are in use: (?:more than |about )?[\d.]+ MiB of live data \(\d+ keys\)/;
   let output = '';
   // Live keys are counted only briefly, which may be too short on a busy host.
   await until(

@@ -57,7 +57,7 @@ test("the first run of a timer cuts below etcd's own retention, and says what to
   ]);
   expect(await inUseShare(cluster)).toBeLessThan(0.8);
   const doctor = await runWarden(['doctor', '--endpoints', cluster.endpoints.join()]);
-  expect(doctor.stdout).toMatch(/warn +quota: [^]*the history does not fit the quota.*the top writer writes to \/churn\//);
+  expect(doctor.stdout).toMatch(/^warning: [^]*the history does not fit the quota.*the top writer writes to \/churn\//m);
 });
 
 test('live data near the quota costs no history, and its writer is named', async () => {

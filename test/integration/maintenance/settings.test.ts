@@ -43,7 +43,7 @@ test('commands say that the quota is assumed, and still succeed', async () => {
 test('a metrics URL without a path works, and one that does not work is reported', async () => {
   cluster.proxyOf(cluster.members[0]!).closeMetrics();
   const { metrics } = cluster.members[0]!;
-  const found = await run('status', '--metrics-url', metrics);
+  const found = await run('status', '--verbose', '--metrics-url', metrics);
   expect(found.text).toContain("quota: from the members' metrics");
   expect(found.text).not.toContain('metricsUrl');
   for (const args of [['maintain'], ['defrag'], ['status']])
@@ -55,7 +55,9 @@ test('a metrics URL without a path works, and one that does not work is reported
 test('a token in the query of the metrics URL is never printed', async () => {
   cluster.proxyOf(cluster.members[0]!).closeMetrics();
   const { metrics } = cluster.members[0]!;
-  expect((await run('status', '--metrics-url', `${metrics}/metrics?token=hunter2`)).text).toContain("quota: from the members' metrics");
+  expect((await run('status', '--verbose', '--metrics-url', `${metrics}/metrics?token=hunter2`)).text).toContain(
+    "quota: from the members' metrics",
+  );
   for (const args of [['status'], ['doctor'], ['maintain', '--json'], ['config', 'print', '--no-backups']]) {
     const { text } = await run(...args, '--metrics-url', `${metrics}/missing?token=hunter2`);
     expect(text).toContain('/missing?token=********');

@@ -121,9 +121,9 @@ test('after our own restore, the advice is a backup, and no second restore', asy
   const { warden, offline } = await startOwnRestoreOf(good);
   const status = await warden('status');
   for (const { stdout } of [status, await warden('doctor')]) expect(stdout).not.toMatch(/IS GONE|go back|recover |accept-cluster/);
-  expect(await runPrinted('backup', status.stdout.split('what to do next')[1]!)).toMatchObject({ code: 0 });
+  expect(await runPrinted('backup', status.stdout.split('next: ')[1]!)).toMatchObject({ code: 0 });
   expect((await offline('get', 'latest', 'k1')).stdout).toContain('v1');
-  expect((await warden('status')).stdout).not.toContain('what to do next');
+  expect((await warden('status')).stdout).not.toMatch(/^problem: |next: /m);
 });
 
 test('after a restore of the emptied backup, the advice still leads to the good one', async () => {

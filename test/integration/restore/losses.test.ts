@@ -41,7 +41,7 @@ test.concurrent('a cluster that was rolled back and has passed its old revision 
 
   const status = await runInProcess(['status', ...both]);
   expect(status.code).toBe(1);
-  expect(status.stdout).toMatch(new RegExp(`MAY HAVE LOST.*etcd-warden (recover|restore) ${id}`, 's'));
+  expect(status.stdout).toMatch(new RegExp(`^problem: .*may have lost.*etcd-warden (recover|restore) ${id}`, 's'));
   // The stores would look the same if a copied VM had taken that backup.
   expect(status.stdout).toMatch(
     new RegExp(`1\\. make sure that backup ${id}.*host ${hostname()} took ${id}.*etcd-warden diff.*\\n2\\. `, 's'),
@@ -60,7 +60,7 @@ test.concurrent('a cluster that was rolled back and has passed its old revision 
   }
   const doctor = await runInProcess(['doctor', ...both]);
   expect(doctor.code).toBe(15);
-  expect(doctor.stdout).toMatch(new RegExp(`what to do next.*etcd-warden (recover|restore) ${id}.*accept-cluster`, 's'));
+  expect(doctor.stdout).toMatch(new RegExp(`^problem: .*etcd-warden (recover|restore) ${id}.*accept-cluster`, 's'));
   expect(await lossOf('accept-cluster', '--dry-run', ...both)).toMatchObject({ verdict: 'lost', givenUp: [{ kind: 'backup', name: id }] });
   expect(await runInProcess(['accept-cluster', ...both])).toMatchObject({ code: 0, stderr: expect.stringMatching(`^lost .*${id}`) });
   expect((await runInProcess(['doctor', '--json', ...both])).stdout).not.toContain('writes-left-behind');

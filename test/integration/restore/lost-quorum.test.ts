@@ -181,7 +181,7 @@ test('`status` takes a backup without quorum for lost writes only if older data 
     if (file === older) await writeAndCompact();
     const status = await runInProcess(['status', '--endpoints', endpoint, '--from', store]);
     await survivor.kill('SIGTERM');
-    expect(status).toMatchObject({ code: 1, stdout: expect.stringContaining('NOT PROTECTED') });
+    expect(status).toMatchObject({ code: 1, stdout: expect.stringContaining('do not belong to this cluster') });
     return status.stdout;
   };
   expect(await statusAfter(newest)).not.toContain('THE STORES HAVE WRITES');

@@ -11,7 +11,7 @@ export interface Breakage {
   readonly name: string;
   /** The code of the first finding. */
   readonly code: string;
-  /** What the first line says. */
+  /** What the first cause says. */
   readonly says: RegExp;
   /** What the advice must contain. */
   readonly advises?: string;
@@ -42,7 +42,7 @@ export async function breakAndFollow(breakage: Breakage, members: Members): Prom
   const { code, stdout } = await warden(host, ['doctor', '--json']);
   const [first] = (JSON.parse(stdout) as { checks: { measured: string; findings: { code: string }[] }[] }).checks;
   expect(first?.findings[0]?.code, stdout).toBe(breakage.code);
-  // This is the first line of the text.
+  // The text shows this as the first cause.
   expect(first?.measured, stdout).toMatch(breakage.says);
   expect(code).toBe(15);
   if (breakage.advises !== undefined) expect(stdout).toContain(breakage.advises);

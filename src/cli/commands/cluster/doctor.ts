@@ -3,7 +3,7 @@ import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 import { DOCTOR_FLAGS } from '../../doctor/flags.ts';
 
 export const definition = defineCommand({
-  description: `Troubleshoots a cluster: checks the members, their disks and network, quotas, certificates and backups. For each problem, it shows the measurements, why the problem matters and how to fix it, with commands for this cluster.\nIt changes nothing, apart from writing and deleting a small object in each store.\n${COVERS_ALL_CLUSTERS}`,
+  description: `Troubleshoots a cluster: checks the members, their disks and network, quotas, certificates and backups. For each problem, it shows the cause and the safest next step, with commands for this cluster.\nIt changes nothing, apart from writing and deleting a small object in each store.\n${COVERS_ALL_CLUSTERS}`,
   exitCodes: {
     15: 'a serious problem was found; with --strict, also a warning or a check without a result',
   },
@@ -13,7 +13,7 @@ export const definition = defineCommand({
     ['etcd-warden doctor --log etcd.log', 'explain the leader elections in an etcd log'],
     ['etcd-warden doctor --upgrade 3.6', 'before an etcd upgrade'],
   ],
-  mainFlags: ['log', 'upgrade', 'strict', 'endpoints', 'from', 'cluster', 'json'],
+  mainFlags: ['verbose', 'log', 'upgrade', 'strict', 'endpoints', 'from', 'cluster', 'json'],
   options: DOCTOR_FLAGS,
   // Its test of a store writes an object.
   createsStores: () => true,
