@@ -55,7 +55,7 @@ describe('without quorum, only the steps that restore it are shown', () => {
     expect(stepLines({ view, host: SYSTEMD }, others)).toEqual([
       'start member m2 @ m2 (10.0.0.2)\n  systemctl start --no-block etcd',
       'start member m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
-      `! only if the members cannot be started: recover the cluster on one host @ m1 (10.0.0.1)\n  etcd-warden recover ${FLAGS}`,
+      `! only if the members cannot be started: recover the cluster @ m1 (10.0.0.1)\n  etcd-warden recover ${FLAGS}`,
       `! only if a majority of the members is permanently lost, as an alternative: restore the cluster manually\n  etcd-warden recover --plan ${FLAGS}`,
     ]);
     expect(advise([...evaluateMembers(view), ...others], { ...FACTS, view }).map(({ code }) => code)).not.toContain('no-compaction');
@@ -121,7 +121,7 @@ describe('without quorum, only the steps that restore it are shown', () => {
   test('if no member responds, the endpoints determine where to start etcd', () => {
     expect(stepLines({ view: undefined, hasStore: false }, [{ code: 'no-quorum', measured: 'no member responds' }])).toEqual([
       '! start etcd @ the host of http://10.0.0.1:2379',
-      `! only if the members cannot be started: recover the cluster on one host @ the host of one member\n  etcd-warden recover ${FLAGS}`,
+      `! only if the members cannot be started: recover the cluster @ the host of one member\n  etcd-warden recover ${FLAGS}`,
       `! only if a majority of the members is permanently lost, as an alternative: restore the cluster manually\n  etcd-warden recover --plan ${FLAGS}`,
     ]);
   });
@@ -145,6 +145,7 @@ test('if authentication fails because quorum is lost, the members are started', 
     code: 'no-quorum',
     measured: 'etcd cannot authenticate users, because the cluster has no quorum: user root cannot authenticate: request timed out',
     summary: 'etcd cannot authenticate users, because the cluster has no quorum',
+    cause: 'user root cannot authenticate: request timed out',
   });
   expect(nextSteps(advise([finding], { ...FACTS, view: undefined, endpoints }))[0]).toMatchObject({
     title: 'start etcd',
