@@ -30,7 +30,7 @@ export function destinationOf(bucket: Bucket, key: string, options: UploadOption
     tuning: bucket.tuning,
     requestTimeoutMs: bucket.requestTimeoutMs,
     refuseExisting: () => refuseExisting(bucket, key, options),
-    putWhole: (body) => putObject(bucket, key, body, !alwaysReadable, { signal, mayExist: true }),
+    putWhole: (body) => putObject(bucket, key, body, { signal, isData: !alwaysReadable, mayExist: true }),
     async putParts(sendAll, spool) {
       const upload = await create(bucket, key, !alwaysReadable, signal);
       crashPoint('after-create');

@@ -39,7 +39,7 @@ export function openS3Store(config: BucketConfig, tools: { readonly logger: Logg
     async check(_neededBytes, { signal, wasListed }) {
       if (wasListed !== true) await bucket.probe(signal);
     },
-    put: (key, body, options) => putObject(bucket, key, body, false, options),
+    put: (key, body, options) => putObject(bucket, key, body, options),
     upload: (key, source, options) =>
       uploadInParts(source, config.maxRate > 0 ? { maxRate: config.maxRate, ...options } : options, destinationOf(bucket, key, options)),
     putInParts: (key, body, options) => uploadAsOnePart(body, destinationOf(bucket, key, options), options.signal),
