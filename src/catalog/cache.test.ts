@@ -3,7 +3,6 @@ import {
   chmodSync,
   chownSync,
   existsSync,
-  mkdirSync,
   symlinkSync,
   utimesSync,
   mkdtempSync,
@@ -269,8 +268,6 @@ describe('a command', () => {
   test('reads only the newest and the named manifest of a large store again, and sees their bit rot', async () => {
     const [stateDir, store] = [newDirectory(), memoryStore('local')];
     const manifests = seedMany([store], 120);
-    mkdirSync(join(stateDir, 'cache'), { recursive: true });
-    writeFileSync(join(stateDir, 'cache', 'catalog.local.prod'), 'a file in the first layout');
     await loadCatalog([store], 'prod', contextIn(stateDir));
     onlyFile(join(stateDir, 'cache'));
     const keys = [manifests[5]!, manifests[119]!].map(keyOfManifest);

@@ -77,14 +77,12 @@ export function fileCache(directory: string, minObjects = 0): CatalogCache {
       const identity = JSON.stringify([process.geteuid?.(), location, cluster]);
       const suffix = createHash('sha256').update(identity).digest('hex').slice(0, 16);
       // Another release may validate differently.
-      return cacheFile(join(directory, `catalog.${name}.${cluster}`), suffix, `${MAGIC} ${toolName} ${identity}`);
+      return cacheFile(join(directory, `catalog.${name}.${cluster}.${suffix}`), `${MAGIC} ${toolName} ${identity}`);
     },
   };
 }
 
-/** @param stem the path without the suffix, which is also the path of a file in the first layout */
-function cacheFile(stem: string, suffix: string, header: string): CacheFile {
-  const path = `${stem}.${suffix}`;
+function cacheFile(path: string, header: string): CacheFile {
   const io = <T>(call: () => Promise<T>): Promise<T> => withIoSlot(path, call);
   /** Undefined unless the whole file was valid. */
   let loaded: { readonly ino: number; readonly rows: number; readonly lines: number } | undefined;
@@ -160,7 +158,7 @@ function cacheFile(stem: string, suffix: string, header: string): CacheFile {
       try {
         if (!isCompact) {
           await io(() => makeOwnedDirectory(dirname(path)));
-          for (const old of [stem, path]) await removeSmallFile(old);
+          await removeSmallFile(path);
           await withFile(appending | constants.O_CREAT | constants.O_EXCL, async (file) => {
             await io(() => file.write(`${header}\n`));
             await append(file, [...all.values()]);

@@ -1,7 +1,7 @@
-/** How a command of root talks to its probe. The binary of the service may be of another release. */
+/** How a command of root talks to its probe. */
 import type { ErrorDetails } from '../errors.ts';
 
-/** With a {@link ProbeScope} in this variable, `config check` prints a {@link ProbeReport}. A binary that does not know it only checks the configuration. */
+/** With a {@link ProbeScope} in this variable, `config check` prints a {@link ProbeReport}. */
 export const PROBE_VARIABLE = 'ETCD_WARDEN_SERVICE_PROBE';
 
 /** `cluster` covers what the backups of the cluster that `--cluster` names need. */
@@ -11,8 +11,8 @@ export type ProbeScope = (typeof PROBE_SCOPES)[number];
 export interface ProbeReport {
   /** What fails or stays unseen, apart from the receivers. */
   readonly problems: readonly string[];
-  /** One of the problems keeps the service from writing. Earlier releases do not report this. */
-  readonly isBroken?: boolean;
+  /** One of the problems keeps the service from writing. */
+  readonly isBroken: boolean;
   /** The receivers that the service knows, each with the reason if it cannot connect. */
   readonly receivers: readonly { readonly kind: string; readonly error?: ErrorDetails | undefined }[];
 }

@@ -59,5 +59,5 @@ function serviceProbeOf(unit: string, result: ProbeResult): ServiceProbe {
   const { report } = result;
   const ofReceivers = report.receivers.flatMap(({ kind, error }) => (error === undefined ? [] : `receiver ${kind}: ${problemText(error)}`));
   const problems = [...report.problems, ...ofReceivers].map((problem) => `inside ${unit}, ${problem}`);
-  return { unit, outcome: problems.length === 0 ? 'ok' : 'problems', problems, isBroken: report.isBroken === true };
+  return { unit, outcome: problems.length === 0 ? 'ok' : 'problems', problems, isBroken: report.isBroken };
 }

@@ -74,7 +74,7 @@ async function startProbe({ name, outputFile }: ProbeRequest, signal: AbortSigna
   const output = orUndefined(() => JSON.parse(text) as { probe?: ProbeReport; error?: ErrorDetails });
   if (output?.probe !== undefined) return { kind: 'reported', report: output.probe };
   if (output?.error !== undefined) return { kind: 'cannot-start', reason: problemText(output.error).replaceAll(/\s*\n\s*/g, ' ') };
-  if (started.error === undefined) return { kind: 'unchecked', reason: 'it runs an earlier release of etcd-warden than this command' };
+  if (started.error === undefined) return { kind: 'unchecked', reason: 'the probe printed no report' };
   if (started.code === null) return { kind: 'unchecked', reason: `systemd did not run the probe within ${START_TIMEOUT_MS / 1000} s` };
   const cause = (await readFailureFromJournal(name, signal)) || started.stderr.split('\n')[0];
   return { kind: 'cannot-start', reason: `${cause} (see \`journalctl -u ${name}\`)` };

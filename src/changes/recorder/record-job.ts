@@ -206,8 +206,6 @@ class RecordJob {
       raft: { term, index },
       records,
       directory: this.#directory,
-      stores: this.#stores.changes,
-      gate: this.#gate,
       uploads: this.#uploads,
       everyMs: changes.everyMs,
       sizeBytes: changes.size,

@@ -12,25 +12,19 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import type { WatchResponse } from '../../etcd/transport/watch-parser.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
 import { entriesUpTo } from '../../mvcc/raft-index.ts';
-import type { Store } from '../../store/types.ts';
 import { Backlog, PROGRESS_INTERVAL_MS } from './backlog.ts';
 import { type Break, RevisionChain } from './revision-chain.ts';
 import { Leases } from './leases.ts';
 import { SegmentSpool, type SegmentSpoolOptions } from './segment-spool.ts';
 import { encodeAbsence, Tail } from '../segments/frames.ts';
 import { connectToCluster } from './start-inputs.ts';
-import { type UploadOptions, Uploads } from './uploads.ts';
 
-export interface RecordRequest extends Omit<SegmentSpoolOptions, 'cluster' | 'uploads' | 'leases' | 'syncedMs' | 'earlier'> {
+export interface RecordRequest extends Omit<SegmentSpoolOptions, 'cluster' | 'leases' | 'syncedMs' | 'earlier'> {
   readonly access: ClusterAccess;
   /** The raft term and index last seen in this history. They never decrease. */
   readonly raft?: RaftPosition | undefined;
   /** Fingerprints of the last changes up to `last`. Recording resumes only if the cluster still has these changes. */
   readonly records?: readonly string[] | undefined;
-  readonly stores: readonly Store[];
-  readonly gate: UploadOptions['gate'];
-  /** Default: a new upload queue, which picks up what the directory holds. */
-  readonly uploads?: Uploads;
   readonly stop: AbortSignal;
 }
 
@@ -46,13 +40,6 @@ const INDEX_TOLERANCE = 100n;
 
 export function hasMovedBack(now: RaftPosition, seen: RaftPosition): boolean {
   return now.term < seen.term || entriesUpTo(now.index) + INDEX_TOLERANCE < entriesUpTo(seen.index);
-}
-
-/** @returns why the contiguous range of revisions ended; undefined after `stop` */
-export async function record(request: RecordRequest): Promise<Break | undefined> {
-  const uploads = request.uploads ?? new Uploads({ ...request, cluster: request.access.name, signal: request.limit });
-  if (request.uploads === undefined) await uploads.recover();
-  return new Recorder({ ...request, uploads }).run();
 }
 
 export class Recorder {
@@ -72,7 +59,7 @@ export class Recorder {
   #syncedMs: number | undefined;
   #failure: Error | undefined;
 
-  constructor(request: RecordRequest & { readonly uploads: Uploads }) {
+  constructor(request: RecordRequest) {
     this.#request = request;
     this.#raft = request.raft ?? { term: 0n, index: 0n };
     this.#tail = new Tail(saltOf({ cluster: request.access.name, clusterId: request.clusterId }), request.records);
@@ -106,7 +93,10 @@ export class Recorder {
     return this.#failure;
   }
 
-  /** @throws WardenError `disk-full`, `disk-failed`: restart from the contents of the directory */
+  /**
+   * @returns why the contiguous range of revisions ended; undefined after `stop`
+   * @throws WardenError `disk-full`, `disk-failed`: restart from the contents of the directory
+   */
   async run(): Promise<Break | undefined> {
     const { stop } = this.#request;
     const done = new AbortController();

@@ -1,5 +1,6 @@
 /**
- * Validates one section of the configuration (the top level, a cluster or a store) with convict: defaults, parsing, checks.
+ * Validates one section of the configuration (the top level, a cluster or a store).
+ * convict applies the defaults and calls our formats, which parse and check.
  * given-values.ts merges file, environment and flags, because convict does not track where a value comes from. Its own error
  * messages are not used, because they would print all values around a wrong one, including secrets.
  */

@@ -61,7 +61,6 @@ describe('clusters that are known only from the stores', () => {
     const pass = async (ms: number): Promise<void> => {
       await fake.clock.advance(ms);
       others.tick(true);
-      await others.waitForScan();
       await settle();
       others.tick(true);
     };

@@ -135,10 +135,6 @@ export class ClusterDiscovery {
       });
   }
 
-  async waitForScan(): Promise<void> {
-    await this.#pendingScan;
-  }
-
   async close(): Promise<void> {
     this.#stopped = true;
     await this.#pendingScan;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, test } from 'vitest';
 import type { Break } from '../../../src/changes/recorder/revision-chain.ts';
-import { type RecordRequest, record } from '../../../src/changes/recorder/recorder.ts';
+import type { RecordRequest } from '../../../src/changes/recorder/recorder.ts';
 import { coverage, listSegments } from '../../../src/changes/segments/segments.ts';
 import { WardenError } from '../../../src/errors.ts';
 import { hex } from '../../../src/etcd/ids.ts';
@@ -12,10 +12,10 @@ import { withMember } from '../../../src/etcd/client/member-client.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import type { Logger } from '../../../src/telemetry/logger.ts';
+import { recordChanges } from '../../support/backups/record-changes.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
-import { fixedGate } from '../../support/backups/fixed-gate.ts';
 
 const directory = temporaryDirectory('changes-outage');
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -38,14 +38,12 @@ test('changes are buffered locally while a store is down; the recorder warns whe
   const { clusterId, revision: from } = await status();
   const start = (last: bigint, part: Partial<RecordRequest> = {}): { stop: () => void; ended: Promise<Break | undefined> } => {
     const stop = new AbortController();
-    const ended = record({
+    const ended = recordChanges([store], {
       access,
       generationId: '0123456789abcdef',
       clusterId: hex(clusterId),
       last,
       directory: join(directory, 'changes'),
-      stores: [store],
-      gate: fixedGate(),
       everyMs: 200,
       sizeBytes: 2 ** 20,
       logger,

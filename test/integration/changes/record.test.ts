@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, describe, expect, test } from 'vitest';
 import type { Break } from '../../../src/changes/recorder/revision-chain.ts';
-import { record } from '../../../src/changes/recorder/recorder.ts';
 import { coverage, listSegments, readStoredChanges, type RevisionRange } from '../../../src/changes/segments/segments.ts';
 import { findAbsence } from '../../../src/restore/changes/absence.ts';
 import { hex } from '../../../src/etcd/ids.ts';
@@ -13,11 +12,11 @@ import { openLocalStore } from '../../../src/store/local/store.ts';
 import type { Store } from '../../../src/store/types.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { builtHash, takeBase } from '../../support/backups/point-in-time-hash.ts';
+import { recordChanges } from '../../support/backups/record-changes.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import { fixedGate } from '../../support/backups/fixed-gate.ts';
 
 const directory = temporaryDirectory('record');
 afterAll(() => removeDirectory(directory));
@@ -37,14 +36,12 @@ async function startRecording(name: string, cluster: Cluster, last: bigint, acce
   const signal = AbortSignal.timeout(200_000);
   const { clusterId } = await withMember(cluster.access(), cluster.endpoints[0]!, (client) => client.status());
   const stop = new AbortController();
-  const ended = record({
+  const ended = recordChanges([store], {
     access,
     generationId: GENERATION,
     clusterId: hex(clusterId),
     last,
     directory: join(directory, name, 'changes'),
-    stores: [store],
-    gate: fixedGate(),
     everyMs: 300,
     sizeBytes: 8 * 2 ** 20,
     logger: silentLogger,
