@@ -2,15 +2,9 @@
 import { Composer, CST, type Document, Lexer, Parser } from 'yaml';
 import { asError, usageError } from '../errors.ts';
 import { yamlErrorText } from '../util/yaml-errors.ts';
+import { boundedTokensOf } from '../util/yaml-limits.ts';
 import { isObject, listOf, textOf } from './json.ts';
 import type { Json, JsonObject } from './types.ts';
-
-/** The library needs some 250 bytes per token. A dense manifest has a token every three bytes. */
-const MAX_TOKENS = 1_000_000;
-/** The library parses recursively. The schemas in CustomResourceDefinitions are nested some 40 levels deep. */
-const MAX_DEPTH = 200;
-/** The library searches the whole document for the anchor of each alias. */
-const MAX_ALIASES = 1_000;
 
 /** @throws Error with a message that completes the sentence `the file ...` */
 export function readYamlDocuments(text: string, version: '1.1' | '1.2'): Json[] {
@@ -28,18 +22,10 @@ export function readYamlDocuments(text: string, version: '1.1' | '1.2'): Json[] 
 }
 
 function* tokensOf(text: string): Generator<CST.Token> {
-  const parser = new Parser();
-  let [tokens, aliases] = [0, 0];
-  for (const lexeme of new Lexer().lex(text)) {
-    if ((tokens += 1) > MAX_TOKENS) throw new Error(`has more than ${MAX_TOKENS} YAML tokens`);
-    if (CST.tokenType(lexeme) === 'alias' && (aliases += 1) > MAX_ALIASES) throw new Error(`has more than ${MAX_ALIASES} YAML aliases`);
-    if (parser.stack.length > MAX_DEPTH) throw new Error(`is nested more than ${MAX_DEPTH} levels deep`);
-    for (const token of parser.next(lexeme)) {
-      if (token.type === 'error') throw syntaxError({ code: 'UNEXPECTED_TOKEN', pos: [token.offset, token.offset] }, text);
-      yield token;
-    }
+  for (const token of boundedTokensOf(text, { CST, Lexer, Parser })) {
+    if (token.type === 'error') throw syntaxError({ code: 'UNEXPECTED_TOKEN', pos: [token.offset, token.offset] }, text);
+    yield token;
   }
-  yield* parser.end();
 }
 
 function valueOf(document: Document, text: string): Json {

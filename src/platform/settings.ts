@@ -2,6 +2,7 @@
  * Parses etcd settings from flags, environment variables or a configuration file. With a configuration file, etcd
  * ignores the other two.
  */
+import { boundedTokensOf } from '../util/yaml-limits.ts';
 
 export interface Setting {
   readonly name: string;
@@ -157,9 +158,10 @@ async function settingsInFile(content: string): Promise<Setting[] | undefined> {
  * @returns undefined unless it is a mapping
  */
 export async function parseYaml(content: string): Promise<object | undefined> {
-  const { parseAllDocuments } = await import('yaml');
+  const yaml = await import('yaml');
   try {
-    const [document] = parseAllDocuments(content, { uniqueKeys: false, merge: true, logLevel: 'silent' });
+    const composer = new yaml.Composer({ uniqueKeys: false, merge: true, logLevel: 'silent' });
+    const [document] = composer.compose(boundedTokensOf(content, yaml));
     const found: unknown = document?.errors.length === 0 ? document.toJS() : undefined;
     return typeof found === 'object' && found !== null && !Array.isArray(found) ? found : undefined;
   } catch {

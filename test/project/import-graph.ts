@@ -63,6 +63,7 @@ const PLAIN_FILES = new Set([
   'etcd/cluster/split.ts',
   'util/suggestions.ts',
   'util/yaml-errors.ts',
+  'util/yaml-limits.ts',
   'util/quote.ts',
   'util/script.ts',
   'step.ts',

@@ -278,6 +278,10 @@ stores:
     expect(aliased.find(({ path }) => path === 'clusters.main.tls')).toMatchObject({ value: 'a list' });
   });
 
+  test.each(['[', '{a: ', '- '])('a file that nests %j without end is refused before it is parsed', (opening) => {
+    expect(problemsOf(opening.repeat(200_000))).toMatchObject([{ cause: 'the file is nested more than 200 levels deep' }]);
+  });
+
   test('tabs are an error with their line', () => {
     expect(problemsOf('clusters:\n\tmain:\n')[0]).toMatchObject({
       origin: { line: 2 },

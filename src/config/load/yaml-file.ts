@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import type { Alias, Document, LineCounter, Node, Scalar, YAMLMap } from 'yaml';
 import { closest, didYouMean, oneOf } from '../../util/suggestions.ts';
 import { expectedInYaml } from '../../util/yaml-errors.ts';
+import { boundedTokensOf, YamlLimitError } from '../../util/yaml-limits.ts';
 import { NAME, NAME_EXPECTED } from '../formats/store-address.ts';
 import { LISTS, type Option, type Origin } from '../options/option.ts';
 import { STORE_TYPES } from '../options/store.ts';
@@ -38,6 +39,13 @@ export interface FileContent {
 export function readYaml(source: string, path: string, problems: ConfigProblem[]): FileContent {
   // YAML allows CR alone as a line break, but the parser does not.
   const text = source.replaceAll(/\r\n?/g, '\n');
+  const origin: Origin = { kind: 'file', path, line: 0 };
+  const excess = excessOf(text);
+  if (excess !== undefined) {
+    problems.push({ path: '', origin, cause: `the file ${excess}`, expected: 'a configuration file of etcd-warden' });
+    return unreadableContent(origin);
+  }
+
   const { LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
   // `indexYaml` finds duplicate keys.
@@ -46,8 +54,23 @@ export function readYaml(source: string, path: string, problems: ConfigProblem[]
   const foreign = foreignFileOf(keys, text);
   if (foreign === undefined) return new FileReader(path, lines, document, problems).read(text);
 
-  const origin: Origin = { kind: 'file', path, line: 0 };
   problems.push({ path: '', origin, cause: `this is ${foreign}`, expected: 'a configuration file of etcd-warden', isForeignFile: true });
+  return unreadableContent(origin);
+}
+
+/** Says which limit the text exceeds, before a whole document is built from it. */
+function excessOf(text: string): string | undefined {
+  try {
+    // `indexYaml` resolves any number of aliases in one pass.
+    Array.from(boundedTokensOf(text, yaml(), Infinity));
+    return undefined;
+  } catch (error) {
+    if (error instanceof YamlLimitError) return error.message;
+    throw error;
+  }
+}
+
+function unreadableContent(origin: Origin): FileContent {
   const daemon: FileSection = { scope: 'daemon', given: new Map(), origin };
   return { readable: false, daemon, clusterDefaults: new Map(), clusters: new Map(), stores: new Map() };
 }

@@ -10,6 +10,7 @@ import { parseYaml } from '../../platform/settings.ts';
 import { canonicalHostOf } from '../../util/net/host.ts';
 import { sendRequest } from '../../util/net/http-request.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
+import { isRecord, tryParseJson } from '../../util/values.ts';
 
 export const KUBERNETES_DIRECTORY = '/etc/kubernetes';
 export const ADMIN_KUBECONFIG = `${KUBERNETES_DIRECTORY}/admin.conf`;
@@ -106,7 +107,8 @@ export async function send(connection: Connection, { path, patch, create }: ApiR
 export async function requestObject(connection: Connection, what: ApiRequest, signal: AbortSignal): Promise<JsonObject | undefined> {
   const { status, body } = await send(connection, what, signal);
   if (status === 404) return undefined;
-  const object = ((await parseYaml(body)) ?? {}) as JsonObject;
+  const parsed = tryParseJson(body);
+  const object = (isRecord(parsed) ? parsed : {}) as JsonObject;
   if (status >= 200 && status < 300) return object;
   // A kubelet responds with plain text.
   const reason = textOf(object['message']) || body.slice(0, MAX_REASON_LENGTH).trim() || 'no reason';
