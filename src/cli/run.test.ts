@@ -474,6 +474,14 @@ describe('commands that read backups', () => {
     expect(json().error).toMatchObject({ code: 'usage', message: expect.stringContaining('is not a valid restore record') as string });
   });
 
+  test.each([9_000, 200_000])('a restore record of %i bytes is refused with the limit of the manual', async (bytes) => {
+    const path = join(directory, 'large-record.json');
+    writeFileSync(path, ' '.repeat(bytes));
+    const { code, json } = await call(['restore', '--check', 'http://127.0.0.1:1', '--record', path, '--json']);
+    expect(code).toBe(2);
+    expect(json().error).toMatchObject({ message: expect.stringContaining('the limit is 8.00 KiB') as string });
+  });
+
   test('without --cluster, reads the only cluster in the store, or asks for a name', async () => {
     const one = seeded((store) => void seedBackup(store, { time: at(1) }));
     expect((await call(['list', '--from', one, '--json'])).json()['cluster']).toBe('prod');

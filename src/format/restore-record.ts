@@ -83,14 +83,12 @@ export function encodeRestoreRecord(restore: RestoreRecord): Buffer {
 
 /** @throws WardenError `newer-schema`, or `manifest-invalid` for all other invalid bytes */
 export function decodeRestoreRecord(bytes: Uint8Array): RestoreRecord {
-  // A longer record may still have a newer schema, which is a more useful error.
-  if (bytes.length > 8 * RESTORE_RECORD_MAX_BYTES) throw invalid('the size', `at most ${RESTORE_RECORD_MAX_BYTES} bytes`, bytes.length);
+  if (bytes.length > RESTORE_RECORD_MAX_BYTES) throw invalid('the size', `at most ${RESTORE_RECORD_MAX_BYTES} bytes`, bytes.length);
   const restore = readEmbeddedRecord(parseJson(bytes), '');
   if (restore === undefined)
     throw new WardenError('newer-schema', `the restore record has a newer schema than ${RESTORE_RECORD_SCHEMA}`, {
       hint: 'check the cluster with the version of etcd-warden that restored it',
     });
-  if (bytes.length > RESTORE_RECORD_MAX_BYTES) throw invalid('the size', `at most ${RESTORE_RECORD_MAX_BYTES} bytes`, bytes.length);
   return restore;
 }
 

@@ -94,7 +94,7 @@ function withFileHint(error: unknown): unknown {
 async function readRecord(path: string): Promise<RestoreRecord> {
   let bytes: Buffer;
   try {
-    bytes = readSmallFile(await findRecordFile(path), 'a restore record', 16 * RESTORE_RECORD_MAX_BYTES);
+    bytes = readSmallFile(await findRecordFile(path), 'a restore record', RESTORE_RECORD_MAX_BYTES);
   } catch (cause) {
     const errno = (cause as NodeJS.ErrnoException).code;
     const code = errno === undefined ? 'usage' : errno === 'ENOENT' ? 'nothing-found' : 'disk-failed';

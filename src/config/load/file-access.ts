@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { decodeText } from '../../util/decode-text.ts';
 import { errnoMessageOf, errnoOf, isErrno } from '../../util/errno.ts';
+import { formatBytes } from '../../util/units.ts';
 
 export interface FileAccess {
   /** @throws the node:fs error */
@@ -40,7 +41,9 @@ export function readSmallFile(path: string, what: string, maxBytes = MAX_FILE_BY
       length += read;
     }
     const { size } = fstatSync(file);
-    throw new Error(`the file has ${size > maxBytes ? size : `more than ${maxBytes}`} bytes, which is too large for ${what}`);
+    // A pipe or a device has no size.
+    const found = size > maxBytes ? `has ${size} bytes, which is` : 'is';
+    throw new Error(`the file ${found} too large for ${what}: the limit is ${formatBytes(maxBytes)}`);
   } finally {
     closeSync(file);
   }
