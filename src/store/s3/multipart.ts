@@ -34,6 +34,7 @@ export function destinationOf(bucket: Bucket, key: string, options: UploadOption
     async putParts(sendAll, spool) {
       const upload = await create(bucket, key, !alwaysReadable, signal);
       crashPoint('after-create');
+      let sent: SentObject;
       try {
         const watch = new UploadWatch(bucket);
         let hasReceipt = true;
@@ -44,16 +45,16 @@ export function destinationOf(bucket: Bucket, key: string, options: UploadOption
         });
         const checksums = upload.parts.flatMap(({ ChecksumCRC32 }) => ChecksumCRC32 ?? []);
         const composite = checksums.length === upload.parts.length ? compositeOf(checksums) : undefined;
-        const sent = { key, size: spool.length, crc32: spool.crc32, composite, hasReceipt };
+        sent = { key, size: spool.length, crc32: spool.crc32, composite, hasReceipt };
         crashPoint('before-complete');
         await completeUpload(bucket, upload, sent, signal);
-        crashPoint('after-complete');
-        return await confirmOrRemove(bucket, sent, options);
       } catch (error) {
         // The parts of unfinished uploads are billed, so this runs even after `signal` has aborted.
-        await abandonUploads(bucket, key, undefined);
+        await abandonUpload(bucket, upload);
         throw error;
       }
+      crashPoint('after-complete');
+      return confirmOrRemove(bucket, sent, options);
     },
   };
 }
@@ -87,7 +88,7 @@ async function create(bucket: Bucket, key: string, isData: boolean, signal: Abor
     id = UploadId;
   } finally {
     // A failed attempt may have started an upload too.
-    if (attempts > 1 || id === undefined) await abandonUploads(bucket, key, id);
+    if (attempts > 1 || id === undefined) await abandonUnknownUploads(bucket, key, id);
   }
   if (id === undefined) throw new WardenError('store-misbehaves', `${bucket.location}: the multipart upload of ${key} has no upload ID`);
   return { key, id, parts: [] };
@@ -150,12 +151,18 @@ async function completeUpload(bucket: Bucket, { key, id, parts }: Upload, sent: 
 
 // Aborts unfinished multipart uploads. They are invisible, but the bucket owner pays for them.
 
+/** Needs no permission to list uploads. Errors are ignored, because the sweep retries later. */
+async function abandonUpload(bucket: Bucket, { key, id }: Upload): Promise<void> {
+  const signal = abortAfter(bucket.tuning.cleanupTimeoutMs);
+  await abort(bucket, { key: bucket.object(key).Key, id }, signal).catch(() => undefined);
+}
+
 /**
  * Aborts all uploads of `key`, which are ours because keys are unique. If the response to a create request was lost,
  * this is the only way to find the upload. Errors are ignored, because the sweep retries later.
  * @param except the ID of an upload that continues
  */
-async function abandonUploads(bucket: Bucket, key: string, except: string | undefined): Promise<void> {
+async function abandonUnknownUploads(bucket: Bucket, key: string, except: string | undefined): Promise<void> {
   const signal = abortAfter(bucket.tuning.cleanupTimeoutMs);
   try {
     const { Key } = bucket.object(key);
@@ -184,7 +191,7 @@ interface UnfinishedUpload {
 }
 
 /** Returns false if the upload has already been completed or aborted. */
-async function abort(bucket: Bucket, { key, id }: UnfinishedUpload, signal: AbortSignal): Promise<boolean> {
+async function abort(bucket: Bucket, { key, id }: Pick<UnfinishedUpload, 'key' | 'id'>, signal: AbortSignal): Promise<boolean> {
   const input = { Bucket: bucket.Bucket, Key: key, UploadId: id };
   try {
     await bucket.call(`abort of the upload of ${key}`, (send) => send(new AbortMultipartUploadCommand(input)), {

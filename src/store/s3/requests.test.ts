@@ -207,7 +207,7 @@ describe('an upload on the wire', () => {
       return true;
     };
     await expect(everything(open())).rejects.toMatchObject({ code: 'verification-failed' });
-    expect(seen.at(-2)?.call).toBe('Delete');
+    expect(seen.at(-1)?.call).toBe('Delete');
   });
 });
 

@@ -386,6 +386,14 @@ describe('an interrupted upload', () => {
     expect(await store.head(key, { signal })).toBeUndefined();
   });
 
+  test('is aborted although the store does not list uploads', async () => {
+    const denied = { times: 99, action: { status: 403, code: 'AccessDenied' } };
+    proxy.fail({ verb: 'UploadPart', ...denied });
+    proxy.fail({ verb: 'ListUploads', ...denied });
+    await expect(upload(newKey())).rejects.toMatchObject({ code: 'store-denied' });
+    expect(await unfinished()).toBe(0);
+  });
+
   test('gives up within a time bound if the store does not respond to the abort either', async () => {
     store = open({ requestTimeoutMs: 3_600_000 }, { cleanupTimeoutMs: 300 });
     proxy.fail({ verb: 'UploadPart', times: 99, action: { status: 403, code: 'AccessDenied' } });
