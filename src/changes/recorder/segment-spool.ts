@@ -294,8 +294,9 @@ export class LocalSegment {
     // A write after a failed one would leave a gap in the file.
     if (this.#failure !== undefined) return;
     try {
+      const header = this.#handle === undefined ? [encodeHeader(this.#header)] : [];
       this.#handle ??= await this.#create();
-      let rest = Buffer.concat(buffers);
+      let rest = Buffer.concat([...header, ...buffers]);
       await this.#guard(rest.length);
       while (rest.length > 0) rest = rest.subarray((await this.#handle.write(rest)).bytesWritten);
     } catch (error) {
@@ -305,9 +306,7 @@ export class LocalSegment {
 
   async #create(): Promise<FileHandle> {
     await makeOwnedDirectory(dirname(this.path));
-    const handle = await open(this.path, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW, 0o600);
-    await handle.write(encodeHeader(this.#header));
-    return handle;
+    return open(this.path, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW, 0o600);
   }
 
   /**

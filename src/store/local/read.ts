@@ -50,7 +50,11 @@ async function openObject(root: string, key: string): Promise<FileHandle> {
     if (isErrno(error, 'ENOENT')) throw missing(root, key, error);
     throw error;
   }
-  if ((await handle.stat()).isFile()) return handle;
-  await handle.close();
-  throw missing(root, key);
+  try {
+    if ((await handle.stat()).isFile()) return handle;
+    throw missing(root, key);
+  } catch (error) {
+    await handle.close();
+    throw error;
+  }
 }

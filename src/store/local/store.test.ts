@@ -23,6 +23,7 @@ import { dirname, join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, onTestFinished, beforeEach, describe, expect, test, vi } from 'vitest';
 import { completeSpool } from '../../../test/integration/store/test-spool.ts';
+import { failHandles } from '../../../test/support/failing-handle.ts';
 import { type ErrnoName, systemError } from '../../../test/support/system-error.ts';
 import { createSpool } from '../../archive/spool.ts';
 import * as mounts from '../../util/mounts.ts';
@@ -816,4 +817,16 @@ describe('the sweep of temporary files', () => {
     await expect(store.sweep({ signal, olderThanMs: 0, now: new Date() })).rejects.toMatchObject({ code: 'store-unavailable' });
     chmodSync(store.spoolDirectory!, 0o600);
   });
+});
+
+test('an object that cannot be examined leaves no file open', async () => {
+  const { signal } = new AbortController();
+  const examined = openLocalStore(
+    { type: 'local', name: 'local', path: join(directory, 'examined') },
+    { stateDir: join(directory, 'state') },
+  );
+  await examined.put('prod/object', Buffer.from('x'), { signal });
+  const areOpen = await failHandles('stat', 'EIO');
+  await expect(examined.get('prod/object', { signal })).rejects.toThrow('EIO');
+  expect(new Set(areOpen())).toEqual(new Set([false]));
 });

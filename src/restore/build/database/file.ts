@@ -33,25 +33,29 @@ export interface DatabaseFile extends EditSink {
  * @param options.isScratch the file has no name, and is never synced
  */
 export async function createDatabaseFile(path: string, expectedBytes: number, { isScratch = false } = {}): Promise<DatabaseFile> {
+  let handle: FileHandle | undefined;
   try {
     // O_EXCL and O_NOFOLLOW: a user with write access to the directory cannot redirect the write to another file.
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-    const handle = await open(path, flags, 0o600);
+    handle = await open(path, flags, 0o600);
     await makePrivate(handle);
     if (isScratch) await unlink(path);
     return new OpenDatabase(path, handle, expectedBytes, isScratch ? 'scratch' : 'created');
   } catch (error) {
+    await handle?.close();
     throw await diskError(error, 'create', path, expectedBytes);
   }
 }
 
 /** @param options.isScratch the file need not survive a crash, so it is never synced */
 export async function openDatabaseFile(path: string, { isScratch = false } = {}): Promise<DatabaseFile & { readonly size: number }> {
+  let handle: FileHandle | undefined;
   try {
-    const handle = await open(path, constants.O_RDWR | constants.O_NOFOLLOW);
+    handle = await open(path, constants.O_RDWR | constants.O_NOFOLLOW);
     const { size } = await handle.stat();
     return Object.assign(new OpenDatabase(path, handle, size, isScratch ? 'scratch' : 'existing'), { size });
   } catch (error) {
+    await handle?.close();
     throw await diskError(error, 'open', path, 0);
   }
 }
