@@ -63,6 +63,7 @@ interface Types {
   endpoints: readonly string[];
   names: readonly string[];
   hosts: readonly string[];
+  labels: readonly string[];
   recipients: readonly string[];
   'public-keys': readonly string[];
   paths: readonly string[];

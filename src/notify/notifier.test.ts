@@ -104,6 +104,13 @@ describe('Alertmanager', () => {
     expect(await pass(MINUTE, [], { unchecked: ['backup-failed'] })).toEqual([alert]);
   });
 
+  test('gets a problem at once with the labels of a reload', async () => {
+    const { pass, subject } = notifier(config('alertmanager'));
+    await pass(2 * MINUTE, [failed()]);
+    subject.configure({ ...config(), receivers: [{ ...receiver('alertmanager'), labels: { site: 'paris' } }] });
+    expect(await pass(MINUTE, [failed()])).toEqual([alert]);
+  });
+
   test('keeps getting a problem of this host from a daemon that has become a standby, and then its end', async () => {
     const { pass } = notifier(config('alertmanager'));
     const local = failed({ isLocal: true });

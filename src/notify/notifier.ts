@@ -4,6 +4,7 @@
  * therefore gets one notification at a time, a slow receiver does not delay the others, and memory stays bounded.
  * planner.ts has the rules. This class adds the daemon's delays, its role as a standby, and the delivery.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { Config, Receiver } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import { isWorseForm } from '../telemetry/findings/findings.ts';
@@ -94,7 +95,7 @@ export class Notifier {
   }
 
   /**
-   * After a reload, a receiver is not notified of the same problems again. A new address counts as a new receiver, and
+   * After a reload, a receiver is not notified of the same problems again. A new address or label makes a new receiver, and
    * a new secret resets the backoff, because it may fix the failures.
    */
   configure(config: Config['notify']): void {
@@ -106,10 +107,10 @@ export class Notifier {
       const address = orUndefined(() => receiver.url.read());
       const secret = orUndefined(() => receiver.secret?.read());
       const known = before.get(receiver.kind);
-      const state =
-        known !== undefined && known.address === address
-          ? known
-          : { receiver, address, secret, sent: new Map(), resolutions: new Map(), notBeforeMs: -Infinity, failures: 0, busy: false };
+      const isSame = known !== undefined && known.address === address && isDeepStrictEqual(known.receiver.labels, receiver.labels);
+      const state = isSame
+        ? known
+        : { receiver, address, secret, sent: new Map(), resolutions: new Map(), notBeforeMs: -Infinity, failures: 0, busy: false };
       if (state.secret !== secret) Object.assign(state, { secret, notBeforeMs: -Infinity, failures: 0 });
       state.receiver = receiver;
       this.#receivers.set(receiver.kind, state);

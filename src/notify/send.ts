@@ -11,9 +11,10 @@ import { type OutgoingRequest, post, requireSuccess, TransientFailure } from './
 import type { Condition, Notice } from './types.ts';
 
 /** Sends all notices in one notification. @throws WardenError if the receiver does not accept it */
-export async function send({ kind, url, secret }: Receiver, notices: readonly Notice[], nowMs: number, signal: AbortSignal): Promise<void> {
+export async function send(receiver: Receiver, notices: readonly Notice[], nowMs: number, signal: AbortSignal): Promise<void> {
+  const { kind, url, secret, labels } = receiver;
   const keys = { url: url.read(), secret: secret?.read() };
-  const reply = await post(messageFor(kind, notices, { ...keys, nowMs }), signal);
+  const reply = await post(messageFor(kind, notices, { ...keys, labels, nowMs }), signal);
   requireSuccess(reply, `${kind}: ${new URL(keys.url).host}`);
   const why = rejection(kind, reply.body);
   if (why === undefined) return;
@@ -52,9 +53,9 @@ const FOR_SLACK: Escape = { '&': '&amp;', '<': '&lt;', '>': '&gt;' };
 export function messageFor(
   kind: Receiver['kind'],
   notices: readonly Notice[],
-  to: { url: string; secret: string | undefined; nowMs: number },
+  to: { url: string; secret: string | undefined; labels?: Receiver['labels']; nowMs: number },
 ): OutgoingRequest {
-  const { url, secret, nowMs } = to;
+  const { url, secret, labels, nowMs } = to;
   const text = (escape: Escape): string => textOf(notices, escape);
   switch (kind) {
     case 'webhook':
@@ -64,7 +65,7 @@ export function messageFor(
         ...(secret === undefined ? {} : { token: secret }),
       };
     case 'alertmanager':
-      return { url: alertsAddress(url), body: notices.map((notice) => alert(notice, nowMs)) };
+      return { url: alertsAddress(url), body: notices.map((notice) => alert(notice, labels, nowMs)) };
     case 'slack':
       return { url, body: { text: text(FOR_SLACK), mrkdwn: false } };
     case 'dingtalk': {
@@ -184,7 +185,7 @@ function fields({ cluster, code, severity, text, resolved, sinceMs, steps = [] }
   return { cluster: cluster ?? null, code, severity, status, since, text: oneLine(text), steps: resolved ? [] : steps.map(stepJson) };
 }
 
-function alert(notice: Notice, nowMs: number): Record<string, unknown> {
+function alert(notice: Notice, labels: Receiver['labels'], nowMs: number): Record<string, unknown> {
   const { cluster, code, severity, text, host, sender, resolved, sinceMs, isUnchecked, ttlMs = ALERT_TTL_MS } = notice;
   // An annotation has room for any command.
   const texts = nextOf(notice);
@@ -192,7 +193,7 @@ function alert(notice: Notice, nowMs: number): Record<string, unknown> {
   const endsMs = resolved ? nowMs - CLOCK_SKEW_MS : nowMs + ttlMs;
   const name = code.replaceAll(/(?:^|-)(\w)/g, (_all, letter: string) => letter.toUpperCase());
   return {
-    labels: { alertname: `${ALERT_NAME_PREFIX}${name}`, severity, ...(cluster === undefined ? {} : { cluster }) },
+    labels: { ...labels, alertname: `${ALERT_NAME_PREFIX}${name}`, severity, ...(cluster === undefined ? {} : { cluster }) },
     annotations: {
       summary: oneLine(text),
       ...(next !== undefined && { next: oneLine(next) }),

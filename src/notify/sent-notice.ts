@@ -56,9 +56,9 @@ export function decodeNotices(value: Buffer): readonly SentNotice[] {
  * guesses against the digest.
  * @returns undefined if the URL cannot be read
  */
-export function readReceiverId({ kind, url }: Receiver): string | undefined {
+export function readReceiverId({ kind, url, labels = {} }: Receiver): string | undefined {
   const address = orUndefined(() => new URL(url.read()));
-  return address && shortDigestOf([kind, address.origin, address.pathname, address.search]);
+  return address && shortDigestOf([kind, address.origin, address.pathname, address.search, ...Object.entries(labels).flat()]);
 }
 
 /** Each pod of a CronJob or a Deployment has a different host name. */

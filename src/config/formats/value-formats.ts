@@ -72,6 +72,9 @@ const HISTORY = 'a number of revisions such as 10000, or a duration such as 10m'
 const INITIAL_CLUSTER = 'members such as m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380';
 const ENDPOINTS = 'client addresses such as https://10.0.0.1:2379';
 const PUBLIC_KEYS = 'a list of ed25519 public keys (ssh-ed25519 AAAA…) or public key files';
+const LABELS = 'a list of labels, such as [prometheus=paris]';
+/** Every alert has these. */
+const OWN_LABELS = ['alertname', 'cluster', 'severity'];
 const PATHS = `a list of paths such as /etc/kubernetes/pki, or the presets ${Object.keys(FILE_SETS).join(', ')}`;
 
 const CRON = textFormat('a cron expression of five fields (minute hour day month weekday), or off', (given, { now }) => {
@@ -189,6 +192,7 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
   folder: textFormat('a directory path', (text, context) => checkPath(text, 'a directory path', context)),
   names: listFormat('a list of names', checkName, 1),
   hosts: listFormat('a list of host names', checkHost, 0),
+  labels: { expected: LABELS, coerce: splitList, check: checkLabels },
   recipients: listFormat('a list of age public keys (age1…)', checkRecipient, 0),
   'public-keys': {
     expected: PUBLIC_KEYS,
@@ -374,6 +378,20 @@ function checkName(text: string): string {
 function checkHost(text: string): string {
   if (!/^(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+)(:\d{1,5})?$/.test(text)) throw new BadValue('host names without scheme or path');
   return text.toLowerCase();
+}
+
+function checkLabels(value: unknown): string[] {
+  const names = new Set<string>();
+  const checkLabel = (text: string): string => {
+    // Alertmanager drops a label without a value.
+    const name = /^([A-Za-z_]\w*)=\S/.exec(text)?.[1];
+    if (name === undefined) throw new BadValue(LABELS);
+    if (OWN_LABELS.includes(name)) throw new BadValue(`labels other than ${OWN_LABELS.join(', ')}, which etcd-warden sets`);
+    if (names.has(name)) throw new BadValue('each label only once');
+    names.add(name);
+    return text;
+  };
+  return checkItems(value, LABELS, checkLabel, 0);
 }
 
 function checkRecipient(text: string): string {

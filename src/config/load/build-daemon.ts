@@ -9,6 +9,8 @@ export interface Receiver {
   readonly url: Secret;
   /** The bearer token of a webhook, or the signing secret of a chat bot. */
   readonly secret: Secret | undefined;
+  /** Only for Alertmanager, and absent if there are none. */
+  readonly labels?: Readonly<Record<string, string>> | undefined;
 }
 
 export function buildDaemon(section: Section) {
@@ -23,16 +25,29 @@ export function buildDaemon(section: Section) {
       section.problem('api.listen', 'a loopback address, or api.certFile and api.keyFile as well');
     if (api.listen === http.listen && !api.listen.endsWith(':0')) section.problem('api.listen', 'an address that differs from http.listen');
   }
-  return { ...values, notify: { receivers: buildReceivers(section), afterMs: notify.afterMs, repeatMs: notify.repeatMs } };
+  return {
+    ...values,
+    notify: { receivers: buildReceivers(section, notify.alertmanagerLabels), afterMs: notify.afterMs, repeatMs: notify.repeatMs },
+  };
 }
 
-function buildReceivers(section: Section): readonly Receiver[] {
+/** @param labels undefined if they are invalid, which has been reported */
+function buildReceivers(section: Section, labels: readonly string[] = []): readonly Receiver[] {
   return NOTIFY_KINDS.flatMap((kind) => {
     const urlPath = urlOptionOf(kind).path;
     const url = section.secret(urlPath);
     const path = secretOptionOf(kind)?.path;
-    if (url !== undefined) return [{ kind, url, secret: path === undefined ? undefined : section.secret(path) }];
+    const hasLabels = kind === 'alertmanager' && labels.length > 0;
+    if (url !== undefined) {
+      const secret = path === undefined ? undefined : section.secret(path);
+      return [{ kind, url, secret, ...(hasLabels && { labels: Object.fromEntries(labels.toSorted().map(nameAndValueOf)) }) }];
+    }
     for (const each of path === undefined ? [] : [path, `${path}File`]) section.allowOnlyIf(false, each, `${urlPath} as well`);
     return [];
   });
+}
+
+function nameAndValueOf(label: string): [string, string] {
+  const at = label.indexOf('=');
+  return [label.slice(0, at), label.slice(at + 1)];
 }

@@ -282,6 +282,17 @@ stores:
     expect(problemsOf(opening.repeat(200_000))).toMatchObject([{ cause: 'the file is nested more than 200 levels deep' }]);
   });
 
+  test('only Alertmanager gets the labels', () => {
+    const notify = 'notify: { alertmanagerUrl: "http://a", slackUrl: "http://b", alertmanagerLabels: [site=paris, team=a=b] }';
+    const { receivers } = loadText(`${withLines()}\n${notify}\n`).config.notify;
+    expect(receivers.map(({ labels }) => labels)).toEqual([{ site: 'paris', team: 'a=b' }, undefined]);
+  });
+
+  test.each(['paris', 'site=', '1st=a', 'cluster=other', 'site=a, site=b'])('the Alertmanager labels [%s] are refused', (labels) => {
+    const problems = problemsOf(`${withLines()}\nnotify: { alertmanagerLabels: [${labels}] }\n`);
+    expect(problems).toMatchObject([{ path: 'notify.alertmanagerLabels' }]);
+  });
+
   test('tabs are an error with their line', () => {
     expect(problemsOf('clusters:\n\tmain:\n')[0]).toMatchObject({
       origin: { line: 2 },

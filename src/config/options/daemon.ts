@@ -176,6 +176,14 @@ export const DAEMON_OPTIONS = [
   },
   ...CHANNEL_OPTIONS,
   {
+    path: 'notify.alertmanagerLabels',
+    format: 'labels',
+    default: [],
+    doc: 'Labels to add to each alert, as NAME=VALUE. They separate clusters of the same name in one Alertmanager. All hosts of a cluster need the same labels.',
+    example: '[prometheus=paris]',
+    flag: 'notify-alertmanager-labels',
+  },
+  {
     path: 'notify.after',
     format: 'duration',
     default: '1m',

@@ -81,6 +81,7 @@ const PLACEHOLDERS: Partial<Record<FormatName, string>> = {
   folder: 'path',
   hosts: 'names',
   'key-prefix': 'prefix',
+  labels: 'name=value',
   listen: 'host:port',
   member: 'choice',
   period: 'duration',

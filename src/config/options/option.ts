@@ -23,6 +23,7 @@ export type FormatName =
   | 'folder'
   | 'names'
   | 'hosts'
+  | 'labels'
   | 'recipients'
   | 'public-keys'
   | 'paths'
@@ -37,6 +38,7 @@ export const LISTS: ReadonlySet<FormatName> = new Set([
   'endpoints',
   'names',
   'hosts',
+  'labels',
   'recipients',
   'public-keys',
   'paths',

@@ -67,6 +67,16 @@ test('alerts are read back as they were sent, except those of Prometheus rules',
   expect((await fetchFiringAlerts(receiver, signal)).filter(({ cluster }) => cluster === 'read')).toEqual([notice]);
 });
 
+test('with their own labels, clusters of one name neither resolve nor take over the alerts of each other', async () => {
+  const labelled = (site: string): Receiver => ({ ...receiver, labels: { prometheus: site } });
+  const [paris, rome] = [labelled('paris'), labelled('rome')];
+  const notice = noticeOf('twin', 'full-of-data');
+  for (const each of [paris, rome]) await send(each, [notice], Date.now(), signal);
+  await send(paris, [{ ...notice, resolved: true }], Date.now(), signal);
+  const firingFor = async (each: Receiver) => (await fetchFiringAlerts(each, signal)).filter(({ cluster }) => cluster === 'twin');
+  expect(await Promise.all([paris, rome, receiver].map(firingFor))).toEqual([[], [notice], []]);
+});
+
 test('a host whose clock is ahead resolves its alert', async () => {
   const aheadMs = Date.now() + 30_000;
   const notice = noticeOf('ahead', 'full-of-data');
