@@ -98,17 +98,26 @@ export function lifecycleConflictsOf(catalog: Catalog, policy: ClusterPolicy, ch
   });
 }
 
-export function holdWarningOf(catalog: Catalog, store: string, backup: Backup): string | undefined {
+function holdWarningOf(catalog: Catalog, store: string, backup: Backup): string | undefined {
   const expiresMs = expiryOfCopy(catalog, store, backup);
   if (expiresMs === undefined) return undefined;
   return `store ${store} expires ${backup.id} as early as ${dayOf(expiresMs)}, although it is held`;
 }
 
 /** Returns when the last intact copy may expire, or undefined if one lasts. One lasting copy fulfills a hold. */
-export function expiryOfLastCopy(catalog: Catalog, backup: Backup): number | undefined {
+function expiryOfLastCopy(catalog: Catalog, backup: Backup): number | undefined {
   const times = sourcesOf(backup).map((store) => expiryOfCopy(catalog, store, backup) ?? Infinity);
   const lastMs = maximum(times);
   return times.length > 0 && Number.isFinite(lastMs) ? lastMs : undefined;
+}
+
+/** A hold binds only etcd-warden. It `lasts` if some store does not expire the backup, with a warning for each that does. */
+type HoldOutlook = { readonly kind: 'lasts'; readonly warnings: readonly string[] } | { readonly kind: 'expires'; readonly atMs: number };
+
+export function holdOutlookOf(catalog: Catalog, backup: Backup): HoldOutlook {
+  const atMs = expiryOfLastCopy(catalog, backup);
+  if (atMs !== undefined) return { kind: 'expires', atMs };
+  return { kind: 'lasts', warnings: backup.copies.flatMap(({ store }) => holdWarningOf(catalog, store, backup) ?? []) };
 }
 
 function expiryOfCopy(catalog: Catalog, store: string, { timeMs }: Backup): number | undefined {

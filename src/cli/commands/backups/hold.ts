@@ -22,16 +22,15 @@ export const definition = defineCommand({
         const backup = findBackup(catalog, invocation.arguments[0]!);
         const reason = invocation.options.reason ?? '';
         const outcomes = await holdBackup(stores, backup, reason, factContext(invocation.context, backup.cluster));
-        const { dayOf, expiryOfLastCopy, holdWarningOf } = await import('../../../catalog/lifecycle.ts');
+        const { dayOf, holdOutlookOf } = await import('../../../catalog/lifecycle.ts');
         const { id } = backup;
-        const expiresMs = expiryOfLastCopy(catalog, backup);
-        if (expiresMs === undefined) {
-          const warnings = backup.copies.flatMap(({ store }) => holdWarningOf(catalog, store, backup) ?? []);
+        const outlook = holdOutlookOf(catalog, backup);
+        if (outlook.kind === 'lasts') {
           const result = factResult({ id, held: true, reason }, `${id} is held until it is released`, outcomes);
-          return { ...result, text: [result.text, warnings.map((warning) => `warning: ${warning}`)] };
+          return { ...result, text: [result.text, outlook.warnings.map((warning) => `warning: ${warning}`)] };
         }
-        const expiry = `${id} is held, but every store that has it expires it, the last as early as ${dayOf(expiresMs)}`;
-        const result = factResult({ id, held: true, reason, expires: new Date(expiresMs).toISOString() }, expiry, outcomes);
+        const expiry = `${id} is held, but every store that has it expires it, the last as early as ${dayOf(outlook.atMs)}`;
+        const result = factResult({ id, held: true, reason, expires: new Date(outlook.atMs).toISOString() }, expiry, outcomes);
         const hint = `copy it, with its hold, to a store that expires nothing: \`${command('etcd-warden', 'copy', id, '--to', 'STORE')}\``;
         return { ...result, exitCode: 3, text: [result.text, hintLine(hint)] };
       },

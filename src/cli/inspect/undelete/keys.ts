@@ -2,16 +2,14 @@
 import type { Backup } from '../../../catalog/types.ts';
 import { refused, type WardenError } from '../../../errors.ts';
 import { hex } from '../../../etcd/ids.ts';
-import { ownKeys } from '../../../etcd/kv/own-keys.ts';
 import { SAME_HISTORY } from '../../../format/history-comparison.ts';
 import type { DeletionGroup } from '../../../inspect/before-deletion/deletion-groups.ts';
-import { KeySearch } from '../../../inspect/before-deletion/key-search.ts';
 import { readLastValues } from '../../../inspect/before-deletion/last-values.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
-import { liveAt } from '../../../inspect/revisions.ts';
 import type { KeyDirectory } from '../../../inspect/types.ts';
 import { areKeysSettledInEtcd, findDeletions, type FoundDeletions, originOf } from '../../../inspect/undelete/deletions.ts';
 import { findDoubts } from '../../../inspect/undelete/doubts.ts';
+import { isKeyLive, newestPutOf, startKeySearch, stateBefore } from '../../../inspect/undelete/keys.ts';
 import type { RunningCluster } from '../../../inspect/undelete/running-cluster.ts';
 import type { Stored } from '../../../inspect/undelete/stored.ts';
 import { count, plural } from '../../../util/words.ts';
@@ -40,12 +38,10 @@ export async function undeleteKeysIn(
   running: RunningCluster,
 ): Promise<CommandResult> {
   const { signal } = invocation.context;
-  const { history, config, view } = running;
   const range = rangeOf(keys);
   const isSingleKey = !keys.prefix;
-  const entry = isSingleKey ? await history.directory.find(keys.key, signal) : undefined;
-  if (entry !== undefined && liveAt(entry, history.held.last) !== undefined) return existsResult(displayKey(keys.key), hex(view.clusterId));
-  const search = await KeySearch.start(history, { ranges: [range], own: ownKeys(config.keyPrefix), last: request.last }, signal);
+  if (isSingleKey && (await isKeyLive(running, keys.key, signal))) return existsResult(displayKey(keys.key), hex(running.view.clusterId));
+  const search = await startKeySearch(running, range, request, signal);
   const query = { selection: request, search, isSingleKey };
   const isAdvisory = areKeysSettledInEtcd(query);
   return withChosenStores(asPut(invocation, keys, 'latest'), { running, range, isAdvisory }, async (stored) => {
@@ -81,7 +77,7 @@ async function write(invocation: UndeleteInvocation, undeletion: Undeletion): Pr
     const result = await putKeys(put, {
       ...keys,
       directory,
-      at: found.keys.reduce((newest, { put: { main } }) => (main > newest ? main : newest), 0n),
+      at: newestPutOf(found),
       snapshot: { name: sourcesText(found.keys), backup: origin?.sources.backup },
       backups: stored.kind === 'none' ? [] : (stored.sources.catalog?.backups ?? []),
       known: { view: running.view, same: origin?.same ?? SAME_HISTORY },
@@ -96,14 +92,10 @@ async function write(invocation: UndeleteInvocation, undeletion: Undeletion): Pr
   }
 }
 
-/** Returns the `get` that reads the state before the deletion, or the nearest earlier one if the values may be stale. */
 function equivalentGet(invocation: UndeleteInvocation, { keys, stored, found, deletion }: Undeletion): GetInvocation {
-  const stale = found.keys.find(({ isExact }) => !isExact);
-  if (stale?.source.kind === 'backup' && stored.kind === 'unrelated') return asPut(invocation, keys, stale.source.backup.id);
-  const point = found.past.lastPointIn({ first: 1n, last: (stale ?? deletion).intactUntil });
-  if (point?.backup === undefined) return asPut(invocation, keys, point === undefined ? 'latest' : LIVE, point?.revision);
-  const isWholeBackup = String(point.revision) === point.backup.manifest.revision;
-  return asPut(invocation, keys, point.backup.id, isWholeBackup ? undefined : point.revision);
+  const state = stateBefore(deletion, found, stored);
+  if (state.kind === 'unknown') return asPut(invocation, keys, 'latest');
+  return asPut(invocation, keys, state.kind === 'live' ? LIVE : state.id, state.revision);
 }
 
 function openValues(invocation: UndeleteInvocation, { keys, running, stored, found }: Undeletion): Promise<KeyDirectory> {
