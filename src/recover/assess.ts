@@ -15,7 +15,7 @@ import { configuredQuotaOf, fillsQuota } from '../platform/quota-setting.ts';
 import type { SnapshotSummary } from '../restore/build/snapshot-source.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
 import { findLeftOutNotes, lacksV2Data, previewPrepared } from '../restore/flows/preview.ts';
-import { valueCheckSentences } from '../restore/from-member/reconstruction.ts';
+import { valueCheckSentences } from '../restore/from-member/value-check.ts';
 import type { LoginChanges } from '../restore/logins/changes.ts';
 import { loginSourceOf } from '../restore/logins/check.ts';
 import type { Omission } from '../restore/loss/account/types.ts';

@@ -2,7 +2,7 @@
 import type { Difference } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { RESOURCES } from '../../kubernetes/resources.ts';
-import { type Group, Tally } from '../../restore/preview/compare.ts';
+import { type Group, Tally } from '../../restore/preview/tally.ts';
 import { nullable } from '../../util/values.ts';
 import { type Column, table } from '../output/table.ts';
 import type { Text } from '../output/text.ts';

@@ -24,7 +24,8 @@ import {
 import type { RebuildRequest } from '../../recover/rebuild.ts';
 import { type PreparedRebuild, type PreparedResume, prepareRebuild, prepareResume, type Rebuilt } from '../../recover/run/rebuild.ts';
 import type { RankedSources } from '../../restore/candidates/types.ts';
-import { hasUncheckedValues, reconstructionText, valueCheckSentences } from '../../restore/from-member/reconstruction.ts';
+import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
+import { hasUncheckedValues, valueCheckSentences } from '../../restore/from-member/value-check.ts';
 import type { FixedSource } from '../../restore/loss/stored.ts';
 import { lineOf } from '../../step.ts';
 import { connectionFlags } from '../../suggest/config-flags.ts';

@@ -12,7 +12,7 @@ import type { PreparedRebuild, Rebuilt } from '../../recover/run/rebuild.ts';
 import type { Rebuild } from '../../recover/journal.ts';
 import { accountOf, unreadable } from '../../restore/loss/account/account.ts';
 import type { Preview } from '../../restore/preview/preview.ts';
-import { Tally } from '../../restore/preview/compare.ts';
+import { Tally } from '../../restore/preview/tally.ts';
 import { render } from '../output/text.ts';
 import { type Call, confirmScreen } from './call.ts';
 import { rebuildScreen, recoveredResult } from './rebuild.ts';

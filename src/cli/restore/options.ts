@@ -8,7 +8,7 @@ import type { Content } from '../../restore/build/types.ts';
 import type { SearchOptions } from '../../restore/candidates/choose.ts';
 import { parseSurvivorArg } from '../../restore/candidates/collect.ts';
 import type { DataDirOptions, LogApplier } from '../../restore/from-member/data-dir-source.ts';
-import type { LossPolicy } from '../../restore/from-member/reconstruction.ts';
+import type { LossPolicy } from '../../restore/from-member/loss-policy.ts';
 import { ANY_ETCD } from '../../restore/from-member/survivor.ts';
 import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
 import { choiceOption, firstGiven, flagOf, type Flags, numberOption, revisionOption } from '../command.ts';

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { noDifferences } from '../../inspect/diff.ts';
 import { RESOURCES } from '../../kubernetes/resources.ts';
 import type { Preview } from '../../restore/preview/preview.ts';
-import { type RestoreEffect, Tally } from '../../restore/preview/compare.ts';
+import { type RestoreEffect, Tally } from '../../restore/preview/tally.ts';
 import { render } from '../output/text.ts';
 import { previewText } from './preview.ts';
 

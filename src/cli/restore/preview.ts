@@ -9,7 +9,7 @@ import { type PreviewOptions, runPreview } from '../../restore/flows/preview.ts'
 import type { RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { NewerRestorePoint } from '../../restore/preview/newer-restore-points.ts';
 import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/preview.ts';
-import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects } from '../../restore/preview/compare.ts';
+import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects } from '../../restore/preview/tally.ts';
 import { hintLine, indented, render, type Text, verbatim } from '../output/text.ts';
 import { type Column, table } from '../output/table.ts';
 import type { RestoreInvocation } from './flags.ts';

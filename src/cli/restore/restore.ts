@@ -3,7 +3,7 @@ import { ERRORS } from '../../errors.ts';
 import type { Swap } from '../../restore/build/types.ts';
 import type { OldData } from '../../restore/flows/old-data.ts';
 import { type Operator, runRestore } from '../../restore/flows/restore.ts';
-import { hasUncheckedValues } from '../../restore/from-member/reconstruction.ts';
+import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
 import { lostText, showBeforeActing } from '../output/loss.ts';

@@ -6,7 +6,7 @@ import { basename, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createExportFile } from '../../restore/export/file.ts';
 import { exportSource } from '../../restore/export/export.ts';
-import { hasUncheckedValues } from '../../restore/from-member/reconstruction.ts';
+import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
 import { WardenError } from '../../errors.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { exists } from '../../data-dir/files.ts';

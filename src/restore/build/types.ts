@@ -8,7 +8,7 @@ import type { Proof, RecordedScan, RestoreRecord } from '../../format/types.ts';
 import type { NeededPath } from '../../data-dir/other-files.ts';
 import type { Owner } from '../../data-dir/files.ts';
 import type { KeySample } from './database/omitted-keys.ts';
-import type { ValueCheck } from '../from-member/reconstruction.ts';
+import type { ValueCheck } from '../from-member/value-check.ts';
 
 export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7', '3.8'] as const;
 export type EtcdMinor = (typeof ETCD_MINORS)[number];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { chooseMinor, type VersionFacts } from './versions.ts';
+import { chooseMinor, type VersionFacts } from './release.ts';
 
 const minor = (facts: Partial<VersionFacts>): ReturnType<typeof chooseMinor> =>
   chooseMinor({ requested: undefined, backup: undefined, head: undefined, installed: undefined, ...facts });

@@ -3,7 +3,7 @@ import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../../catalog/load.ts';
 import type { StoredSegment } from '../../changes/segments/segments.ts';
-import { randomRecoveryPoint } from './recovery-point.ts';
+import { randomRecoveryPoint } from '../../drill/random-point.ts';
 
 const { signal } = new AbortController();
 

@@ -1,8 +1,7 @@
-/** A point in time to restore: what a restore needs to validate its changes, and how a drill chooses one. Pure. */
-import { backupsFor, isEligible } from '../../catalog/choice.ts';
-import type { Backup, Catalog, Trust } from '../../catalog/types.ts';
-import { continuedRanges, findRestorePath, type RestorePath } from '../../changes/point-in-time.ts';
-import { firstRevision } from '../../changes/recovery-window.ts';
+/** A point in time to restore, with what a restore needs to validate its changes. Pure. */
+import { backupsFor } from '../../catalog/choice.ts';
+import type { Backup, Trust } from '../../catalog/types.ts';
+import type { RestorePath } from '../../changes/point-in-time.ts';
 import type { StoredSegment } from '../../changes/segments/segments.ts';
 import { type ErrorCode, WardenError } from '../../errors.ts';
 
@@ -49,41 +48,6 @@ export function recoveryPointOf(
         each.generationId === generationId && each.last > newest && each.first <= revision && !segments.some(({ key }) => key === each.key),
     ),
   };
-}
-
-// Chooses a random point in time for a drill, so that drills eventually cover the entire recovery window. Pure.
-
-/**
- * @param random a number in [0, 1)
- * @returns undefined if no changes follow a backup of the newest history
- */
-export function randomRecoveryPoint(
-  { backups, trust }: Pick<Catalog, 'backups' | 'trust'>,
-  segments: readonly StoredSegment[],
-  random: number,
-): RecoveryPoint | undefined {
-  const eligible = backups.filter(isEligible);
-  const generationId = eligible.at(-1)?.generationId;
-  const bases = eligible
-    .filter((backup) => backup.generationId === generationId)
-    .map((backup) => ({ backup, revision: BigInt(backup.manifest.revision), first: firstRevision(backup.manifest) }));
-  const own = segments.filter((segment) => segment.generationId === generationId);
-  // Exclude the revisions of the backups themselves.
-  const ranges = continuedRanges(bases, own).map(({ first, last }) => ({ first: first + 1n, length: last - first }));
-  const all = ranges.reduce((sum, { length }) => sum + length, 0n);
-  // This is precise enough, because a window has far fewer than 2^53 revisions.
-  let at = BigInt(Math.floor(random * Number(all)));
-  for (const { first, length } of ranges) {
-    if (at < length) {
-      const revision = first + at;
-      const restorePath = findRestorePath(revision, bases, own);
-      return restorePath === undefined || restorePath.segments.length === 0
-        ? undefined
-        : recoveryPointOf(restorePath, revision, { backups, segments, trust });
-    }
-    at -= length;
-  }
-  return undefined;
 }
 
 /** A fault in the change log. The hint already says what can be restored, so no older backups are suggested. */

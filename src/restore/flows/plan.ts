@@ -9,7 +9,7 @@ import { readRancherNode } from '../../platform/instances/distributions.ts';
 import type { Step } from '../../step.ts';
 import { compareNames, pushAll } from '../../util/values.ts';
 import { optionalFlag } from '../../util/quote.ts';
-import { ACCEPT_MISSING_WRITES } from '../from-member/reconstruction.ts';
+import { ACCEPT_MISSING_WRITES } from '../from-member/loss-policy.ts';
 import type { LoginChanges } from '../logins/changes.ts';
 import { isListed } from '../membership.ts';
 import { contentArgs, noAuthArgs } from '../plan/commands.ts';

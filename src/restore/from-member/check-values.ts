@@ -13,7 +13,7 @@ import type { RestoreSource } from '../build/types.ts';
 import { compareRecords, type LogCoverage, NO_RECORDS, type RecordComparison, withBackupValues } from './compare-records.ts';
 import type { BaseBackup } from './data-dir-source.ts';
 import { readFile, writeBase } from './read-database.ts';
-import type { ValueCheck, ValueCheckOptions } from './reconstruction.ts';
+import type { ValueCheck, ValueCheckOptions } from './value-check.ts';
 import { withDatabase, writeDatabase } from './replay.ts';
 
 interface DoubtfulDatabase<Source> {

@@ -3,7 +3,7 @@ import { displayKey } from '../../inspect/display/text.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
 import type { RawRecord, RecordSource } from '../../mvcc/records.ts';
 import { isTombstone, mainOf } from '../../mvcc/revision.ts';
-import type { RecordSummary, ValueCheck } from './reconstruction.ts';
+import type { RecordSummary, ValueCheck } from './value-check.ts';
 
 /** The revisions that a raft log has confirmed, although it ends before the database. */
 export interface LogCoverage {

@@ -32,14 +32,9 @@ import { writesOf } from './entry-writes.ts';
 import { type Survivor } from './survivor.ts';
 import { type LogPoint, type RaftLog, readEntries, readRaftLog } from './raft-log.ts';
 import { readApplied, readFile, type DataDirReadOptions, scanFile } from './read-database.ts';
-import {
-  ACCEPT_MISSING_WRITES,
-  type Loss,
-  type LossPolicy,
-  type Reconstruction,
-  sameCommandWith,
-  type ValueCheckOptions,
-} from './reconstruction.ts';
+import type { Loss, Reconstruction } from './reconstruction.ts';
+import type { ValueCheckOptions } from './value-check.ts';
+import { ACCEPT_MISSING_WRITES, type LossPolicy, sameCommandWith } from './loss-policy.ts';
 
 export interface DataDirOptions extends DataDirReadOptions, LossPolicy, ValueCheckOptions {
   /** The `--wal-dir` directory, if etcd used one. */

@@ -19,7 +19,8 @@ import { inspectRaftLog, ownerText, UnusableDatabase, walDirectoryIn } from './i
 import { discardHistory, NO_LOSS, type Salvaged, salvageTree, saveOlderVersions } from './salvage.ts';
 import { type RaftLog, readRaftLog } from './raft-log.ts';
 import { readFile, scanFile, writeBase } from './read-database.ts';
-import { baseText, type Loss, lossSentences, type Reconstruction, reconstructionText, valueCheckSentences } from './reconstruction.ts';
+import { baseText, type Loss, lossSentences, type Reconstruction, reconstructionText } from './reconstruction.ts';
+import { valueCheckSentences } from './value-check.ts';
 import { choiceOfLoss, findShortfall, readReachedRevision, SalvageableDatabase, type SalvageChance } from './shortfall.ts';
 
 /** These are problems of this host. A worse base must not be used because of them. */

@@ -8,7 +8,7 @@ import { openSurvivingRecords } from '../../mvcc/surviving-records.ts';
 import { maxOf } from '../../util/values.ts';
 import { findLostLogEnd } from './raft-log.ts';
 import { findDifference, type Replayed, withDatabase } from './replay.ts';
-import { ACCEPT_MISSING_WRITES, type LossPolicy, sameCommandWith } from './reconstruction.ts';
+import { ACCEPT_MISSING_WRITES, type LossPolicy, sameCommandWith } from './loss-policy.ts';
 
 /** Returns the newest revision that is left in the trees, or 0. The pages of later ones may be lost. */
 export async function readReachedRevision(trees: readonly Bolt[], signal: AbortSignal): Promise<bigint> {

@@ -1,7 +1,8 @@
 /** Describes a member whose data is the source of a restore. */
 import type { UsingProcess } from '../../data-dir/in-use.ts';
 import type { WardenError } from '../../errors.ts';
-import type { Reconstruction, ValueCheck } from './reconstruction.ts';
+import type { Reconstruction } from './reconstruction.ts';
+import type { ValueCheck } from './value-check.ts';
 
 /** The value of `--etcd` that searches as usual, and ignores `drill.etcd`. */
 export const ANY_ETCD = 'auto';

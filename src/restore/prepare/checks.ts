@@ -24,7 +24,8 @@ import type { BuilderChoice, BuildRequest, BuildTarget, NewCluster } from '../bu
 import { type DataVersion, readDataVersions } from '../disk-clusters.ts';
 import { planTargets } from '../locate.ts';
 import { checkRunningMembers, type RunningCheck, type RunningOptions } from '../running-members.ts';
-import { highestOf, type KnownRevision, readKnownRevisions } from './bump.ts';
+import { highestOf, type KnownRevision } from './bump.ts';
+import { readKnownRevisions } from './known-revisions.ts';
 import { refuseSplit } from './choose-members.ts';
 import type { RestoreDraft } from './draft.ts';
 import type { PlannedTarget } from './purpose.ts';

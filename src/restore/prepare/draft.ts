@@ -15,7 +15,7 @@ import { isWithin } from '../../util/mounts.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
 import { deriveToken, extendGivenToken, newCluster, type TokenParts } from '../build/identity.ts';
 import type { BuildRequest, BuildTarget, Content } from '../build/types.ts';
-import type { ChosenMinor } from '../build/versions.ts';
+import type { ChosenMinor } from '../build/release.ts';
 import { locateMembers, type Locations, type OldCluster } from '../locate.ts';
 import type { ChosenMembers } from './choose-members.ts';
 import type { LeaseAdvice } from './lease-advice.ts';

@@ -21,7 +21,7 @@ import { chooseRecoveryPoint, type ChooseRecoveryPointOptions, type ChosenRecove
 import { asksForLatest, asksForLogEnd, type BackupSelector, namesBackupId } from '../choose-backup.ts';
 import { findNamedDirectories } from '../disk-clusters.ts';
 import { readLoginsWithLog } from '../from-member/logins.ts';
-import type { ValueCheckOptions } from '../from-member/reconstruction.ts';
+import type { ValueCheckOptions } from '../from-member/value-check.ts';
 import type { Survivor } from '../from-member/survivor.ts';
 import { flawedBackupNotes, passedOverNotes, unlistedWarnings } from './passed-over.ts';
 import { isPlan } from './purpose.ts';

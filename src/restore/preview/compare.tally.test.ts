@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { RESOURCES } from '../../kubernetes/resources.ts';
-import { type RestoreEffect, RESTORE_EFFECTS, Tally } from './compare.ts';
+import { type RestoreEffect, RESTORE_EFFECTS, Tally } from './tally.ts';
 
 function tally(keys: readonly (readonly [key: string, fate: RestoreEffect, expires?: 'expires'])[], names = 10) {
   const all = new Tally(RESOURCES, names);

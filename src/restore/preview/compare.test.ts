@@ -1,16 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { DiffSide } from '../../inspect/diff.ts';
 import { RESOURCES } from '../../kubernetes/resources.ts';
-import {
-  compareData,
-  type Comparison,
-  initialProgress,
-  prefixesFirst,
-  type PreviewKey,
-  RESTORE_EFFECTS,
-  restrictedTo,
-  Tally,
-} from './compare.ts';
+import { compareData, type Comparison, initialProgress, prefixesFirst, type PreviewKey, restrictedTo } from './compare.ts';
+import { RESTORE_EFFECTS, Tally } from './tally.ts';
 
 type Keys = Readonly<Record<string, readonly [modRevision: bigint, value: string]>>;
 

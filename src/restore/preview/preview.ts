@@ -19,18 +19,8 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { PreparedRestore } from '../prepare/prepare.ts';
 import { withPatroniChanges } from './patroni-side.ts';
 import { openRunningCluster, type RunningCluster } from './running-cluster.ts';
-import {
-  compareData,
-  type ComparisonProgress,
-  EXTERNAL_RESOURCES,
-  initialProgress,
-  prefixesFirst,
-  type PreviewKey,
-  resourceName,
-  restrictedTo,
-  Tally,
-  type UndoneChanges,
-} from './compare.ts';
+import { compareData, type ComparisonProgress, initialProgress, prefixesFirst, type PreviewKey, restrictedTo } from './compare.ts';
+import { EXTERNAL_RESOURCES, resourceName, Tally, type UndoneChanges } from './tally.ts';
 import { continuesHistory, openData, type OpenedData } from './open-data.ts';
 import { dataTimeMs } from '../../changes/recovery-window.ts';
 import type { LoginChanges } from '../logins/changes.ts';

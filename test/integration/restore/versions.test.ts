@@ -2,7 +2,7 @@
 /** Tests that etcd starts on the backup of another release, for every pair of releases that a restore accepts. */
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { chooseMinor } from '../../../src/restore/build/versions.ts';
+import { chooseMinor } from '../../../src/restore/build/release.ts';
 import { checkRestored } from '../../../src/restore/check/check.ts';
 import { ETCD_MINORS, minorsUnderTest, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';

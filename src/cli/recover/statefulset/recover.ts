@@ -22,7 +22,7 @@ import {
   repairPod,
 } from '../../../recover/statefulset/run.ts';
 import { waitUntilReady } from '../../../recover/statefulset/start-watch.ts';
-import { hasUncheckedValues } from '../../../restore/from-member/reconstruction.ts';
+import { hasUncheckedValues } from '../../../restore/from-member/value-check.ts';
 import type { Step } from '../../../step.ts';
 import { command } from '../../../util/quote.ts';
 import { formatBytes } from '../../../util/units.ts';
