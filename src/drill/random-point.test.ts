@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { seedBackup } from '../../../test/support/backups/backups.ts';
-import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../../catalog/load.ts';
-import type { StoredSegment } from '../../changes/segments/segments.ts';
-import { randomRecoveryPoint } from '../../drill/random-point.ts';
+import { seedBackup } from '../../test/support/backups/backups.ts';
+import { memoryStore } from '../../test/support/stores/memory-store.ts';
+import { readCatalog } from '../catalog/load.ts';
+import type { StoredSegment } from '../changes/segments/segments.ts';
+import { randomRecoveryPoint } from './random-point.ts';
 
 const { signal } = new AbortController();
 
