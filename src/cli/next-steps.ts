@@ -1,5 +1,6 @@
 /** Adds the recommended next steps to a refusal, as `status` and `doctor` show them. */
-import { advise, nextSteps } from '../doctor/advice.ts';
+import { advise } from '../doctor/advice.ts';
+import { nextSteps } from '../doctor/urgency.ts';
 import { collectAdviceFacts } from '../doctor/advice/facts.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';

@@ -31,6 +31,8 @@ test('a cause on this host has the outage and the old backups as its consequence
 test('another backup is advised beside a store that is away only if no store has a recent one', () => {
   const stepsOf = (findings: Finding[]): string[] => problemsOf(findings).flatMap(({ steps }) => titlesOf(steps));
   expect(stepsOf([{ ...OLD, hasRecentCopy: true }, AWAY])).toEqual([expect.stringContaining('config check --connect')]);
+  const behind: Finding = { code: 'copies-missing', subject: 's3', measured: 'store s3 lacks 9 backups' };
+  expect(stepsOf([{ ...OLD, hasRecentCopy: true }, behind])).toEqual([expect.stringContaining('copy --missing')]);
   expect(stepsOf([OLD, AWAY])).toEqual(['take a backup']);
 });
 

@@ -5,11 +5,11 @@
 import type { Step } from '../step.ts';
 import { FINDINGS, type FindingCode, findingTextOf } from '../telemetry/findings/findings.ts';
 import { pushAll } from '../util/values.ts';
-import { identityOf, remedyStepOf, urgentFindings } from './advice.ts';
 import { isOutage } from './assessment/outage.ts';
 import { restoreDangerOf } from './assessment/protection.ts';
 import { stepsWithoutCause, verdictOf } from './report.ts';
 import type { Finding } from './types.ts';
+import { identityOf, remedyStepOf, urgentFindings } from './urgency.ts';
 
 export interface Problem {
   /** The title, and whom it concerns. */
@@ -113,6 +113,7 @@ function explains(cause: Finding, finding: Finding): boolean {
   if (role === 'symptom') return cause.role === 'cause';
   if (isOutage(cause)) return needsEtcd(finding);
   if (STORE_FAILURES.includes(cause.code)) return needsStore(finding, cause);
+  if (cause.code === 'copies-missing') return finding.hasRecentCopy === true;
   if (ABSENCES.includes(cause.code)) return code === 'maintenance-refused';
   if (cause.code === 'no-space') return FOLLOW_NO_SPACE.includes(code);
   return cause.code === 'writes-left-behind' && code === 'generation-unaccepted';

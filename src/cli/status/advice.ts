@@ -1,7 +1,8 @@
 /** Derives the next steps from the findings of `status`, using the same rules as `doctor`. */
 import { newestFor } from '../../catalog/choice.ts';
 import type { JobContext } from '../../context.ts';
-import { advise, nextSteps } from '../../doctor/advice.ts';
+import { advise } from '../../doctor/advice.ts';
+import { nextSteps } from '../../doctor/urgency.ts';
 import { collectAdviceFacts, collectRecoveryFacts } from '../../doctor/advice/facts.ts';
 import { type Problem, problemsOf } from '../../doctor/problems.ts';
 import { emptyView } from '../../doctor/unreachable-cluster.ts';

@@ -5,7 +5,8 @@ import { podMember, sidecarPod } from '../../../test/support/kubernetes/sidecar-
 import type { Member } from '../../etcd/types.ts';
 import type { VolumeReport } from '../../platform/sidecar.ts';
 import { command } from '../../util/quote.ts';
-import { advise, nextSteps } from '../advice.ts';
+import { advise } from '../advice.ts';
+import { nextSteps } from '../urgency.ts';
 import { evaluateMembers } from '../members/evaluate.ts';
 import type { Finding } from '../types.ts';
 import type { AdviceFacts } from './types.ts';
