@@ -76,7 +76,7 @@ export function modelOf(clusters: readonly PageCluster[], part: Partial<PageMode
 /** One cluster is at risk, one has a warning, and one is known only from the stores. */
 export function troubled(): PageModel {
   const prod = clusterOf('prod', {
-    running: [{ title: 'taking a backup', sinceMs: NOW - 41_000, message: 'reading the snapshot of prod-a', progress: 0.62 }],
+    running: [{ title: 'backup', sinceMs: NOW - 41_000, message: 'reading the snapshot of prod-a', progress: 0.62 }],
   });
   const payments = clusterOf('payments', {}, 19 * HOUR);
   const staging = clusterOf('staging', {}, 40 * MINUTE);
@@ -135,7 +135,7 @@ export function troubled(): PageModel {
 export function calm(): PageModel {
   return modelOf([
     clusterOf('prod', {
-      running: [{ title: 'taking a backup', sinceMs: NOW - 41_000, message: 'reading the snapshot of prod-a', progress: 0.62 }],
+      running: [{ title: 'backup', sinceMs: NOW - 41_000, message: 'reading the snapshot of prod-a', progress: 0.62 }],
     }),
     clusterOf('staging', {}, 40 * MINUTE),
   ]);

@@ -10,7 +10,6 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { sidecarPodOf } from '../../platform/sidecar.ts';
-import type { Step } from '../../step.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
@@ -58,7 +57,8 @@ export function transientFindings({ maintenance, ...status }: ClusterStatus): Fi
 
 type Advice = typeof import('../../doctor/advice.ts') &
   typeof import('../../doctor/rolling/command-builders.ts') &
-  typeof import('../../doctor/rolling/host-setup.ts');
+  typeof import('../../doctor/rolling/host-setup.ts') &
+  typeof import('../../doctor/unreachable-cluster.ts');
 
 export class Advisor {
   readonly #logger: Logger;
@@ -90,7 +90,7 @@ export class Advisor {
     return advice.advise(awaitingBackup(findings, status), {
       view,
       sidecar: pod && { pod, volumes: undefined },
-      host: view && this.#detectPlatform(status.cluster, view, config, advice),
+      host: this.#detectPlatform(status.cluster, view ?? advice.emptyView(status.cluster), config, advice),
       recorded: status.disagreement,
       endpoints: cluster.endpoints,
       hasStore: cluster.backup.stores.length > 0,
@@ -98,21 +98,17 @@ export class Advisor {
     });
   };
 
-  /** Returns the next steps for the findings of one cluster, in order. */
-  next(findings: readonly Finding[]): readonly Step[] {
-    return this.#advice?.nextSteps(findings) ?? [];
-  }
-
   /** Never rejects. */
   async load(): Promise<void> {
     this.#isLoading = true;
     try {
-      const [advice, commandBuilders, hostSetup] = await Promise.all([
+      const [advice, commandBuilders, hostSetup, unreachable] = await Promise.all([
         import('../../doctor/advice.ts'),
         import('../../doctor/rolling/command-builders.ts'),
         import('../../doctor/rolling/host-setup.ts'),
+        import('../../doctor/unreachable-cluster.ts'),
       ]);
-      this.#advice = { ...advice, ...commandBuilders, ...hostSetup };
+      this.#advice = { ...advice, ...commandBuilders, ...hostSetup, ...unreachable };
     } catch (error) {
       // After a package upgrade, the files of the old version are gone.
       this.#logger.debug({ error: asError(error) }, 'cannot load the next steps for findings until the daemon is restarted');
@@ -126,7 +122,8 @@ export class Advisor {
     const entry = { members, platform: known?.platform };
     this.#platforms.set(name, entry);
     detectMemberPlatform({ cluster: config.clusters[name]!, view, context: { signal: this.#signal } }).then(
-      (platform) => (entry.platform = platform),
+      // A stopped etcd may leave no trace, and its steps need the platform most.
+      (platform) => (entry.platform = view.members.length === 0 ? (entry.platform ?? platform) : platform),
       () => undefined,
     );
     return entry.platform;

@@ -1,5 +1,6 @@
 import type { BackupInventory, StoreInventory } from '../../backup/inventory/inventory.ts';
 import { combineDays, startOfDay } from '../../runs/day.ts';
+import type { Gap } from '../../runs/gaps.ts';
 import type { LastBackup } from '../cluster/post-backup/stored-backups.ts';
 
 /** Adds a backup that the inventory does not have yet. The next inventory follows the prune, and waits for a store that is away. */
@@ -11,7 +12,8 @@ export function withLastBackup(inventory: BackupInventory, last: LastBackup | un
     const outcome = last?.stores.find(({ store }) => store === known.store)?.outcome;
     if (outcome === undefined) return known;
     if (outcome === 'failed') return { ...known, missing: known.missing + 1 };
-    return { ...known, newestVerifiedMs: timeMs, backups: (known.backups ?? 0) + 1, bytes: (known.bytes ?? 0) + storedBytes };
+    const { backups = 0, bytes = 0 } = known;
+    return { ...known, newestVerifiedMs: timeMs, rejections: undefined, backups: backups + 1, bytes: bytes + storedBytes };
   }
 
   const isPartial = last.stores.some(({ outcome }) => outcome === 'failed');
@@ -20,7 +22,14 @@ export function withLastBackup(inventory: BackupInventory, last: LastBackup | un
   return {
     ...inventory,
     backups: { ...inventory.backups, [kind]: inventory.backups[kind] + 1 },
+    newestVerified: last.backup,
     stores: inventory.stores.map(updated),
+    ...(inventory.gaps && { gaps: { ...inventory.gaps, recent: inventory.gaps.recent.map((gap) => afterBackup(gap, last)) } }),
     days: combineDays([...inventory.days, day], (a, b) => a + b),
   };
+}
+
+function afterBackup(gap: Gap, { backup, isFlawed }: LastBackup): Gap {
+  if (!gap.ongoing || isFlawed) return gap;
+  return { ...gap, to: new Date(backup.timeMs).toISOString(), durationMs: backup.timeMs - Date.parse(gap.from), ongoing: false };
 }

@@ -135,6 +135,16 @@ describe('the status page model', () => {
     expect(summarize(pageOf(withInventory(after, inventory, false))).verdict).toBe('ok');
   });
 
+  test('does not ask for a backup, or leave a gap open, once a complete backup has ended an outage', () => {
+    const oldMs = NOW - DAY_MS;
+    const stores = [{ store: 'nas', newestVerifiedMs: oldMs, missing: 0, rejections: { listedSinceMs: oldMs } }];
+    const gaps = { recent: [{ ...gapOf(oldMs, NOW - HOUR_MS), ongoing: true }], days: [], isComplete: true };
+    const before = clusterStatus(oldMs, { inventory: inventoryResult(oldMs, { stores, gaps }) });
+    const result = { outcome: 'complete', stores: [{ store: 'nas', outcome: 'stored' }] } as unknown as BackupResult;
+    const [cluster] = model([{ ...before, ...withBackup(before, result, { ...before.newest!, id: 'z', timeMs: NOW }) }]).clusters;
+    expect(cluster).toMatchObject({ findings: [], backups: { gaps: { recent: [gapOf(oldMs, NOW)] } } });
+  });
+
   test('names the store that is away, also once the newest complete backup is too old, but not as a total loss', () => {
     const error = { code: 'store-missing', message: 'not mounted' };
     const withNas = (newestVerifiedMs: number, cluster: string): ClusterStatus => {
@@ -282,9 +292,9 @@ describe('the status page model', () => {
       job({ kind: 'join' }),
     ];
     expect(model([clusterStatus(NOW)], { jobs }).clusters[0]!.running).toEqual([
-      { title: 'taking a backup', sinceMs: NOW, message: 'receiving', progress: 0.25 },
+      { title: 'backup', sinceMs: NOW, message: 'receiving', progress: 0.25 },
       { title: 'a backup waits for other jobs' },
-      { title: 'merging small segments of the change log', sinceMs: NOW },
+      { title: 'merge of small change log segments', sinceMs: NOW },
     ]);
   });
 

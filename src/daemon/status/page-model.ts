@@ -39,13 +39,14 @@ export interface PageParts {
 
 export function pageModel({ clusters, jobs, advise = (same) => same, ...parts }: PageParts): PageModel {
   const { version, nowMs, runbookUrl, findings, starting = false, watching = false, dismissed = [] } = parts;
-  const pageClusters = clusters.map((status) => pageCluster(status, { jobs, nowMs, advise }));
+  const pageClusters = clusters
+    .map((status) => ({ ...status, inventory: status.inventory && withLastBackup(status.inventory, status.lastBackup) }))
+    .map((status) => pageCluster(status, { jobs, nowMs, advise }));
   return { version, nowMs, runbookUrl, findings, clusters: pageClusters, starting, watching, dismissed };
 }
 
 function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pick<PageParts, 'jobs' | 'nowMs' | 'advise'>>): PageCluster {
-  const { cluster, doctorRun, drills, leadership, maxAgeMs, isDiscovered = false, backupsOff = false } = status;
-  const inventory = status.inventory && withLastBackup(status.inventory, status.lastBackup);
+  const { cluster, inventory, doctorRun, drills, leadership, maxAgeMs, isDiscovered = false, backupsOff = false } = status;
   // Without backups, only the members can show that all is well.
   const isKnown = (backupsOff ? status.observation : inventory) !== undefined;
   const listing = isListing(status);
@@ -215,18 +216,15 @@ function isShown({ kind, state }: JobView): boolean {
   return state === 'running' && !isMinorJob(kind) && kind !== 'record';
 }
 
+/** The other jobs have names that say enough. */
 const JOB_TITLES: Partial<Record<JobKind, string>> = {
-  backup: 'taking a backup',
-  maintain: 'maintaining etcd',
-  trim: 'compacting etcd',
-  prove: 'confirming a backup with a member',
-  verify: 'verifying backups',
-  'verify-changes': 'verifying the change log',
-  drill: 'running a restore drill',
-  index: 'building the key index of a backup',
-  copy: 'copying backups to the stores that lack them',
-  deliver: 'uploading the change log',
-  join: 'merging small segments of the change log',
+  trim: 'compaction',
+  prove: 'comparison of a backup with a member',
+  verify: 'verification',
+  drill: 'restore drill',
+  index: 'key index',
+  copy: 'copy of missing backups',
+  join: 'merge of small change log segments',
 };
 
 function jobOf({ kind, state, startedAtMs, progress }: JobView): PageJob {

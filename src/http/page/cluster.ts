@@ -1,12 +1,12 @@
 /** Renders one cluster: a summary row with its state, and the details below it. */
 import { isOutage } from '../../doctor/assessment/outage.ts';
-import type { Verdict } from '../../doctor/types.ts';
+import type { Finding, Verdict } from '../../doctor/types.ts';
 import { capitalize, count, listText, plural, times } from '../../util/words.ts';
 import { formatBytes } from '../../util/units.ts';
-import { findingList } from './findings.ts';
+import { problemList } from './findings.ts';
 import { ago, type Content, exactly, formatSpan, html, type Html, icon, name, prose, tableContent, VERDICT_LABELS } from './html.ts';
 import type { PageCluster, PageEtcd, PageJob, PageMember, PageStore } from './model.ts';
-import { isUnlisted, newestLabelOf, uncheckedText } from './summary.ts';
+import { isUnlisted, type Lead, newestLabelOf, problemsBeside, uncheckedText } from './summary.ts';
 import { gapList, timeline } from './timeline.ts';
 
 export interface ClusterRenderOptions {
@@ -15,10 +15,13 @@ export interface ClusterRenderOptions {
   /** The ID is unique on the page and stable across refreshes. */
   readonly id: string;
   readonly open: boolean;
+  readonly lead: Lead | undefined;
+  /** The page has no other cluster, so the banner has the times of its backups. */
+  readonly isAlone: boolean;
 }
 
 export function clusterDetails(cluster: PageCluster, options: ClusterRenderOptions): Html {
-  const { nowMs, runbookUrl, id, open } = options;
+  const { nowMs, runbookUrl, id, open, lead, isAlone } = options;
   const { verdict, findings, running, stores, etcd, configured } = cluster;
   return html`<details class="cluster" id="${id}" data-verdict="${verdict}" ${open && html` open`}>
     <summary>
@@ -27,7 +30,8 @@ export function clusterDetails(cluster: PageCluster, options: ClusterRenderOptio
       ${keyFacts(cluster, nowMs)}
     </summary>
     <div class="body" id="${id}.body">
-      ${findingList(findings, 4, runbookUrl)} ${uncheckedNote(cluster, options)}
+      ${!isAlone && lead?.clusters.includes(cluster) === true && html`<p class="note"><a href="#lead">The cause and the next step are at the top.</a></p>`}
+      ${problemList(problemsBeside(lead, findings, cluster), { id, runbookUrl, level: 4 })} ${uncheckedNote(cluster, options)}
       ${
         running.length > 0 &&
         html`<ul class="jobs">
@@ -36,13 +40,14 @@ export function clusterDetails(cluster: PageCluster, options: ClusterRenderOptio
       }
       ${cluster.backupsOff !== true && backupSection(cluster, options)}
       <div class="columns">
-        <div>${stores.length > 0 && storeTable(stores, options)}${etcd?.quota && quotaSection(etcd.quota, nowMs)}</div>
-        ${etcd !== undefined && memberSection(etcd)}${
+        <div>${stores.length > 0 && storeTable(cluster, options)}${etcd?.quota && quotaSection(etcd.quota, nowMs)}</div>
+        ${etcd !== undefined && memberSection(etcd, findings)}${
           etcd === undefined &&
           configured &&
+          !findings.some(isOutage) &&
           html`<section>
             <h4>etcd</h4>
-            <p>${findings.some(isOutage) ? 'No member can be queried.' : 'No member has responded yet.'}</p>
+            <p>No member has responded yet.</p>
           </section>`
         }
       </div>
@@ -91,7 +96,7 @@ function uncheckedNote(
   </details>`;
 }
 
-function backupSection(cluster: PageCluster, { id, nowMs, runbookUrl }: ClusterRenderOptions): Html {
+function backupSection(cluster: PageCluster, { id, nowMs, runbookUrl, isAlone }: ClusterRenderOptions): Html {
   const { newestMs, maxAgeMs, oldestMs, provedMs, drilledMs, verifiedMs, nextMs, needs = [], days, recoveryWindow } = cluster.backups;
   const { isDrillOffline = false } = cluster.backups;
   if (cluster.listing === true || isUnlisted(cluster))
@@ -100,19 +105,21 @@ function backupSection(cluster: PageCluster, { id, nowMs, runbookUrl }: ClusterR
       <p>${isUnlisted(cluster) ? 'Unknown until every store can be listed.' : 'The stores are being listed.'}</p>
     </section>`;
   const exposed = cluster.protection === 'exposed';
+  const isInBanner = isAlone && newestMs !== undefined;
+  const isDrillInBanner = isInBanner && drilledMs !== undefined;
   const never = 'never';
   const windowLimits = (recoveryWindow?.limits ?? []).map((limit) => html`; but ${prose(limit, runbookUrl)}`);
   return html`<section>
     <h4>Backups</h4>
     <dl class="facts">
-      ${fact(newestLabelOf([cluster]), at(newestMs, nowMs) ?? 'none', newestMs === undefined ? undefined : exactly(newestMs), exposed ? 'bad' : undefined)}
-      ${oldestMs !== undefined && fact('Backup history', formatSpan(nowMs - oldestMs), exactly(oldestMs))}
+      ${!isInBanner && fact(newestLabelOf([cluster]), at(newestMs, nowMs) ?? 'none', newestMs === undefined ? undefined : exactly(newestMs), exposed ? 'bad' : undefined)}
+      ${!isInBanner && oldestMs !== undefined && fact('Backup history', formatSpan(nowMs - oldestMs), exactly(oldestMs))}
       ${recoveryWindow !== undefined && fact('Point-in-time recovery', html`from ${exactly(recoveryWindow.sinceMs)}`, html`until ${ago(recoveryWindow.untilMs, nowMs)}${windowLimits}`)}
       ${nextMs !== undefined && fact('Next', at(nextMs, nowMs), maxAgeMs === undefined ? undefined : `too old after ${formatSpan(maxAgeMs)}`)}
       ${cluster.watched && maxAgeMs !== undefined && fact('Too old after', formatSpan(maxAgeMs))}
       ${fact('Confirmed by a member', at(provedMs, nowMs) ?? never, provedMs === undefined ? undefined : exactly(provedMs))}
       ${cluster.watched && fact('Verified', at(verifiedMs, nowMs) ?? never, verifiedMs === undefined ? undefined : exactly(verifiedMs))}
-      ${isDrillOffline ? fact('Offline drill', at(drilledMs, nowMs), 'no etcd was started') : fact('Restore drill', at(drilledMs, nowMs) ?? never, drilledMs === undefined ? undefined : exactly(drilledMs))}
+      ${isDrillOffline ? fact('Offline drill', at(drilledMs, nowMs), 'no etcd was started') : !isDrillInBanner && fact('Restore drill', at(drilledMs, nowMs) ?? never, drilledMs === undefined ? undefined : exactly(drilledMs))}
       ${keptFact(cluster)}
     </dl>
     ${needs.length > 0 && html`<p class="note">API server encryption keys: ${prose(needs.join('; '), runbookUrl)}.</p>`}
@@ -142,12 +149,18 @@ function at(ms: number | undefined, nowMs: number): Html | undefined {
   return ms === undefined ? undefined : ago(ms, nowMs);
 }
 
-function storeTable(stores: readonly PageStore[], { nowMs, runbookUrl }: ClusterRenderOptions): Html {
+/** A problem has the error of its store, so the table does not repeat it. */
+function isExplained(subject: string, findings: readonly Finding[]): boolean {
+  return findings.some((finding) => finding.subject === subject && finding.measured !== '');
+}
+
+function storeTable({ stores, findings }: PageCluster, { nowMs, runbookUrl }: ClusterRenderOptions): Html {
   const rows = stores.map((each) => {
     const { name: store, backups, bytes, newestMs, oldestMs, rules, waiting = 0, missing, isIdle = false, error, uploadError } = each;
     const lack = missing > 0 && `missing ${count(missing, 'copy', 'copies')}`;
     const explainedLack = lack && (uploadError === undefined ? lack : `${lack}: ${uploadError}`);
-    const problem = error === undefined ? !isIdle && explainedLack : error || 'cannot be read';
+    const failure = error === '' || isExplained(store, findings) ? 'cannot be read' : error;
+    const problem = error === undefined ? !isIdle && explainedLack : failure;
     const idle = isIdle && lack && html`<small>${lack}, because another host takes the backups</small>`;
     const history = oldestMs !== undefined && html`, oldest ${ago(oldestMs, nowMs)}`;
     const retention =
@@ -194,13 +207,13 @@ function footnote({ role, doctorRunMs, configured, backupsOff }: PageCluster, no
 
 // Renders the members of a cluster, and their database size against the quota.
 
-export function memberSection({ quorum, members, leaderChanges }: PageEtcd): Html {
+export function memberSection({ quorum, members, leaderChanges }: PageEtcd, findings: readonly Finding[] = []): Html {
   const responding = members.filter(({ role }) => role !== 'unreachable').length;
   const isNamed = members.some((member) => member.name !== '');
   const facts = [
     (!isNamed || responding < members.length) &&
       `${responding} of ${count(members.length, 'member')} ${plural(responding, 'responds', 'respond')}`,
-    quorum === false && 'there is no quorum',
+    quorum === false && !findings.some(isOutage) && 'there is no quorum',
     leaderChanges > 0 && `the leader changed ${times(leaderChanges)} in the last day`,
   ].filter((fact) => fact !== false);
   return html`<section>

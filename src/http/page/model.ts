@@ -134,7 +134,7 @@ export interface PageMember {
 }
 
 export interface PageJob {
-  /** What the job does, such as `taking a backup`. */
+  /** The name of the job, such as `restore drill`. */
   readonly title: string;
   readonly sinceMs: number | undefined;
   readonly message: string | undefined;

@@ -1,6 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { calm, clusterOf, DAY, large, modelOf, NOW, troubled } from '../../../test/support/page-models.ts';
+import type { Finding } from '../../doctor/types.ts';
 import type { PageModel } from './model.ts';
 import { renderPage } from './page.ts';
 import { withoutDetails } from './without-details.ts';
@@ -54,7 +55,7 @@ describe('the summary agrees with the details', () => {
   test('backups are healthy only if no cluster shows a problem with them', () => {
     const down = clusterOf('edge', { verdict: 'bad', findings: [noQuorum] });
     expect(textOf(healthy, down)).toContain('All backups are healthy.');
-    expect(textOf(healthy, { ...down, findings: [noQuorum, failed] })).toContain('has no quorum edge: the last backup failed.');
+    expect(textOf(healthy, { ...down, findings: [noQuorum, failed] })).toContain('has no quorum An earlier backup is still recent enough.');
     expect(textOf({ ...healthy, verdict: 'warn', findings: [failed] }, down)).toContain('has no quorum prod: the last backup failed.');
   });
 
@@ -75,6 +76,58 @@ describe('the summary agrees with the details', () => {
     const text = textOf({ ...healthy, stores, backups: { ...healthy.backups, complete: 0, partial: 7, damaged: 0 } });
     expect(text).toContain('Kept 7 backups unknown on bucket');
     expect(text).toContain('Newest complete backup');
+  });
+});
+
+describe('a problem', () => {
+  /** What is visible before any disclosure of a problem is opened. */
+  const firstScreenOf = (...clusters: PageModel['clusters']): string =>
+    /<main>.*<\/main>/s
+      .exec(renderPage(modelOf(clusters)))![0]
+      .replaceAll(/(<details class="more".*?<\/summary>).*?<\/details>/gs, '$1')
+      .replaceAll(/<[^>]*>/g, '')
+      .replaceAll(/\s+/g, ' ');
+  const outage: Finding = {
+    code: 'no-quorum',
+    isUnreached: true,
+    measured: 'cannot reach etcd from here: connection refused',
+    cause: 'nothing listens at m1',
+    steps: [
+      { title: 'start etcd', why: 'cannot reach etcd from here', isRoutine: true, commands: ['systemctl start etcd'] },
+      { title: 'recover', commands: ['etcd-warden recover'], furtherWay: 'if it cannot be started' },
+    ],
+  };
+  const failed: Finding = { code: 'backup-failed', measured: 'the last attempt failed: connection refused' };
+  const stopped = clusterOf('prod', { verdict: 'bad', etcd: undefined, findings: [outage, failed] });
+
+  test('has its title and its cause once, then the safest step, and the last resort only in a disclosure', () => {
+    const text = firstScreenOf(stopped, clusterOf('staging'));
+    expect(text.match(/cannot reach etcd|nothing listens|refused|systemctl start etcd|etcd-warden recover/gi)).toEqual([
+      'cannot reach etcd',
+      'Nothing listens',
+      'systemctl start etcd',
+    ]);
+    expect(text).toContain('As a result, the last backup failed.');
+    expect(text).toContain('Details, and the steps if it cannot be started');
+    expect(renderPage(modelOf([stopped])).replaceAll(/<[^>]*>/g, '')).toMatch(/connection refused.*etcd-warden recover/s);
+  });
+
+  test('keeps a loss on the first screen', () => {
+    const old: Finding = { code: 'too-old', measured: 'the newest backup is 9h old' };
+    const text = firstScreenOf({ ...stopped, protection: 'exposed', findings: [outage, old] });
+    expect(text).toMatch(/prod is not protected Cannot reach etcd from here\..*As a result, the newest backup is 9h old\./);
+  });
+
+  test('of a store that three clusters share appears once, and advises no backup', () => {
+    const findings: Finding[] = [
+      { code: 'store-missing', subject: 's3-frankfurt', measured: '/mnt is empty' },
+      { code: 'too-old', hasRecentCopy: true, measured: 'old', steps: [{ title: 'take a backup', commands: ['etcd-warden backup'] }] },
+    ];
+    const stores = stopped.stores.map((store, index) => (index === 0 ? store : { ...store, error: '/mnt is empty' }));
+    const text = firstScreenOf(
+      ...['a', 'b', 'c'].map((name) => clusterOf(name, { verdict: 'bad', protection: 'exposed', findings, stores })),
+    );
+    expect(text.match(/\/mnt is empty|mount the disk|take a backup|not protected/gi)).toEqual(['/mnt is empty', 'Mount the disk']);
   });
 });
 
@@ -159,7 +212,7 @@ test('commands in backticks are code wherever they appear, and paths of the manu
   const cluster = clusterOf('prod', {
     findings: [{ code: 'too-old', measured: text, evidence: [text], remedy: text }],
     stores: [{ ...healthy.stores[0]!, error: text }],
-    running: [{ title: 'taking a backup', sinceMs: NOW, message: text, progress: undefined }],
+    running: [{ title: 'backup', sinceMs: NOW, message: text, progress: undefined }],
     backups: { ...healthy.backups, needs: [text] },
   });
   const mainOf = (part: Partial<PageModel>): string => /<main>.*<\/main>/s.exec(renderPage(modelOf([cluster], part)))![0];

@@ -10,7 +10,7 @@ import { formatBytes, MINUTE_MS } from '../../util/units.ts';
 import type { Request } from '../listener.ts';
 import type { HttpResponse } from '../response.ts';
 import { clusterDetails, fact } from './cluster.ts';
-import { findingList } from './findings.ts';
+import { problemList } from './findings.ts';
 import {
   ago,
   constant,
@@ -29,7 +29,7 @@ import {
 import type { PageCluster, PageModel } from './model.ts';
 import { SCRIPT } from './script.ts';
 import { STYLES } from './styles.ts';
-import { newestLabelOf, summarize } from './summary.ts';
+import { newestLabelOf, problemsBeside, summarize } from './summary.ts';
 
 export interface RenderedPage {
   readonly plain: Buffer;
@@ -93,13 +93,14 @@ export function renderPage(model: PageModel): string {
   const { nowMs, version, findings, reduced, runbookUrl, dismissed = [] } = model;
   const entries = model.clusters.map((cluster, index) => ({ cluster, id: idOf(cluster, index) }));
   const sorted = entries.toSorted((a, b) => VERDICT_ORDER.indexOf(a.cluster.verdict) - VERDICT_ORDER.indexOf(b.cluster.verdict));
-  const { verdict, headline, detail } = summarize(model);
+  const { verdict, headline, detail, lead } = summarize(model);
+  const ofDaemon = problemsBeside(lead, findings);
   const isShort = sorted.length <= MAX_DETAILED_CLUSTERS;
   const problems = sorted.filter(({ cluster }) => !cluster.configured && cluster.verdict !== 'ok').slice(0, MAX_DETAILED_PROBLEMS);
   const isDetailed = (each: ClusterEntry): boolean => isShort || each.cluster.configured || problems.includes(each);
   const details = ({ cluster, id }: ClusterEntry): Html => {
     const open = cluster.verdict === 'bad' || cluster.verdict === 'warn' || sorted.length <= MAX_EXPANDED_CLUSTERS;
-    return clusterDetails(cluster, { nowMs, runbookUrl, id, open });
+    return clusterDetails(cluster, { nowMs, runbookUrl, id, open, lead, isAlone: sorted.length === 1 });
   };
   const section = (heading: string, some: readonly ClusterEntry[]): Html | undefined => {
     if (some.length === 0) return undefined;
@@ -137,11 +138,12 @@ export function renderPage(model: PageModel): string {
             </div>
             ${summaryFacts(model)}
           </section>
+          ${lead !== undefined && html`<div class="lead" id="lead">${problemList([lead.problem], { id: 'lead', runbookUrl, level: lead.isNamed ? undefined : 2 })}</div>`}
           ${
-            findings.length > 0 &&
+            ofDaemon.length > 0 &&
             html`<section class="daemon">
               <h2>This daemon</h2>
-              ${findingList(findings, 3, runbookUrl)}
+              ${problemList(ofDaemon, { id: 'daemon', runbookUrl, level: 3 })}
             </section>`
           }
           ${sorted.length > MAX_EXPANDED_CLUSTERS && overview(sorted, sorted.filter(isDetailed))}

@@ -62,6 +62,9 @@ export const SCRIPT = String.raw`
   }
 
   function update(next) {
+    // After an upgrade, the new page needs its own styles and script.
+    const codeOf = (page) => [...page.querySelectorAll('style, script')].map((element) => element.textContent).join();
+    if (codeOf(next) !== codeOf(document)) return location.reload();
     document.documentElement.classList.remove('stale');
     const focused = document.activeElement;
     const anchor = [...document.querySelectorAll('.cluster')].find((element) => element.getBoundingClientRect().bottom > 0);

@@ -93,11 +93,14 @@ h4, caption { font-size: .9375rem; font-weight: 650; text-align: left; margin: 0
 .findings > li { display: flex; gap: .875rem; padding: 1rem; border-radius: .625rem; background: var(--warn-back); }
 .findings > li.bad { background: var(--bad-back); }
 .findings > li > div { min-width: 0; flex: 1; max-width: 52rem; }
-.findings h3, .findings h4 { font-size: 1.0625rem; padding: 0; line-height: 1.35; }
+.findings :is(h2, h3, h4) { font-size: 1.0625rem; margin: 0; padding: 0; line-height: 1.35; }
 .findings code, .findings pre { background: var(--card); } .findings pre code { background: none; }
 .measured { font-weight: 500; } .why, .evidence { font-size: .9375rem; }
 .evidence { list-style: disc; padding-left: 1.125rem; }
-.act { margin-top: .5rem; } .steps { padding-left: 1.25rem; margin-top: .25rem; } .steps li { margin-top: .5rem; }
+.steps { padding-left: 1.25rem; margin-top: .25rem; } .steps li { margin-top: .5rem; } .steps strong { font-weight: 650; }
+.steps:has(> :only-child) { list-style: none; padding-left: 0; } pre + .why { margin-top: .375rem; }
+.more > summary { cursor: pointer; font-size: .9375rem; } .findings .more > summary { margin-top: .625rem; } .more > :not(summary) { margin-top: .5rem; }
+.lead { margin-top: .625rem; } .lead .findings > li { padding: 1.25rem clamp(1.25rem, 3vw, 2rem); border-radius: 1rem; } .lead .measured { font-size: 1.125rem; }
 
 .facts { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 8.5rem), 1fr)); gap: .875rem 1.25rem; }
 .facts dd { font-weight: 600; }

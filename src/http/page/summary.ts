@@ -1,6 +1,6 @@
 /** The summary at the top of the page: is everything protected? */
-import { isOutage } from '../../doctor/assessment/outage.ts';
 import { ONE_STORE_CODES, restoreDangerOf } from '../../doctor/assessment/protection.ts';
+import { type Problem, problemsOf } from '../../doctor/problems.ts';
 import { verdictOf, worst } from '../../doctor/report.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
@@ -15,6 +15,16 @@ export interface PageSummary {
   readonly headline: string;
   /** Details that the headline omits. */
   readonly detail: string | undefined;
+  readonly lead?: Lead | undefined;
+}
+
+/** The problem that the banner is about. It follows the banner, and no cluster repeats it. */
+export interface Lead {
+  readonly problem: Problem;
+  /** Whether the banner has its title. */
+  readonly isNamed: boolean;
+  /** The clusters that have it. Empty for a problem of the daemon. */
+  readonly clusters: readonly PageCluster[];
 }
 
 /** The daemon has tried to list the stores, and failed. */
@@ -31,8 +41,11 @@ export function summarize(model: PageModel): PageSummary {
 }
 
 function explain({ nowMs, clusters, findings, starting = false, watching = false }: PageModel): PageSummary {
-  const broken = findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
-  if (broken !== undefined) return { verdict: 'bad', headline: capitalize(findingTextOf(broken).title), detail: findingTextOf(broken).why };
+  const broken = problemsOf(findings).find(isCritical);
+  if (broken !== undefined) {
+    const lead = { problem: broken, isNamed: true, clusters: [] };
+    return { verdict: 'bad', headline: capitalize(broken.headline), detail: findingTextOf(broken.findings[0]).why, lead };
+  }
   if (clusters.length === 0) {
     if (starting) return { verdict: 'unknown', headline: 'The daemon is starting', detail: undefined };
     return { verdict: 'unknown', headline: watching ? 'No backups found yet' : 'No cluster is configured', detail: undefined };
@@ -41,7 +54,7 @@ function explain({ nowMs, clusters, findings, starting = false, watching = false
   const groups = Object.groupBy(clusters, (cluster) => groupOf(cluster, nowMs));
   const { exposed = [], unlisted = [], unknown = [], limited = [], protected: safe = [], off = [], 'store-behind': oneStore = [] } = groups;
   if (exposed.length > 0) {
-    return { verdict: 'bad', headline: `${subject(exposed, clusters)} not protected`, detail: reasonOf(exposed) };
+    return { verdict: 'bad', headline: `${subject(exposed, clusters)} not protected`, ...explainExposure(exposed, clusters) };
   }
   if (unlisted.length > 0)
     return { verdict: 'bad', headline: `The backups of ${namesOf(unlisted)} cannot be listed`, detail: FINDINGS['backups-unknown'].why };
@@ -49,8 +62,13 @@ function explain({ nowMs, clusters, findings, starting = false, watching = false
   const offText = off.length === 0 ? undefined : `Backups are off for ${namesOf(off)}.`;
   const unknownText = unknown.length === 0 ? undefined : `The state of ${namesOf(unknown)} is not known yet.`;
   if (unhealthy.length > 0) {
-    const detail = backupProblemsText(clusters) ?? unknownText ?? offText ?? backupsDetail(unhealthy);
-    return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail };
+    const lead = leadOf(unhealthy, isCritical);
+    const headline =
+      lead === undefined
+        ? `${namesOf(unhealthy)} ${plural(unhealthy.length, 'needs', 'need')} immediate attention`
+        : `${namesOf(unhealthy)}: ${lead.problem.headline}`;
+    const detail = backupProblemsText(clusters, lead) ?? unknownText ?? offText ?? backupsDetail(unhealthy);
+    return { verdict: 'bad', headline, detail, lead };
   }
   if (oneStore.some(({ verdict }) => verdict === 'bad')) return summarizeStores(oneStore);
   if (unknown.length > 0) return { verdict: 'unknown', headline: 'Listing backups', detail: unknownText };
@@ -69,6 +87,27 @@ function explain({ nowMs, clusters, findings, starting = false, watching = false
   const unchecked = clusters.filter(({ verdict }) => verdict === 'unknown');
   if (unchecked.length > 0) return { verdict: 'unknown', headline, detail: uncheckedDetail(unchecked, nowMs) };
   return { verdict: 'ok', headline, detail: starting ? 'Other clusters are still starting.' : offText };
+}
+
+function findingsIn({ findings, consequences }: Problem): Finding[] {
+  return [...findings, ...consequences];
+}
+
+function isCritical(problem: Problem): boolean {
+  return findingsIn(problem).some((finding) => verdictOf(finding) === 'bad');
+}
+
+/** Returns the problems to list with a cluster, or with the daemon. */
+export function problemsBeside(lead: Lead | undefined, findings: readonly Finding[], cluster?: PageCluster): Problem[] {
+  const hasLead = cluster === undefined ? lead?.clusters.length === 0 : lead?.clusters.includes(cluster) === true;
+  return problemsOf(findings).filter(({ headline }) => !hasLead || headline !== lead?.problem.headline);
+}
+
+/** Returns the first matching problem of a single cluster, for a banner that has its title. */
+function leadOf(clusters: readonly PageCluster[], matches: (problem: Problem) => boolean): Lead | undefined {
+  if (clusters.length !== 1) return undefined;
+  const problem = problemsOf(clusters[0]!.findings).find(matches);
+  return problem && { problem, isNamed: true, clusters };
 }
 
 /** Three causes have a headline of their own. */
@@ -104,7 +143,19 @@ function summarizeStores(affected: readonly PageCluster[]): PageSummary {
     verdict: 'warn',
     headline: `${subjectOf(behind)} ${plural(behind.length, 'is', 'are')} ${isAway ? 'unavailable' : 'missing backups'}`,
     detail: `${others} still ${working.length > 1 ? 'get' : 'gets'} backups.`,
+    lead: sharedStoreLead(affected),
   };
+}
+
+/** Each cluster that uses a store reports its failure. */
+function sharedStoreLead(affected: readonly PageCluster[]): Lead | undefined {
+  const isOfStore = ({ findings: [{ code }] }: Problem): boolean => FINDINGS[code].behavior.scope === 'store';
+  const failures = affected.map((cluster) => problemsOf(cluster.findings).find(isOfStore));
+  const problem = failures.find((each) => each !== undefined);
+  if (problem === undefined) return undefined;
+  const clusters = affected.filter((_, index) => failures[index]?.headline === problem.headline);
+  // The values of the consequences are those of one cluster. The banner and the clusters have the ages.
+  return { problem: clusters.length > 1 ? { ...problem, consequences: [], effects: [] } : problem, isNamed: false, clusters };
 }
 
 function uncheckedDetail(clusters: readonly PageCluster[], nowMs: number): string {
@@ -127,9 +178,9 @@ export function lacksCopies({ missing, isIdle = false }: PageStore): boolean {
 }
 
 function summarizeLimits(limited: readonly PageCluster[]): PageSummary {
-  const limit = limited.length === 1 ? limited[0]!.findings.find((finding) => restoreDangerOf(finding) !== 'no') : undefined;
-  const detail = limit && `${capitalize(findingTextOf(limit).title)}.`;
-  return { verdict: 'warn', headline: `${namesOf(limited)} ${plural(limited.length, 'is', 'are')} only partly protected`, detail };
+  const lead = leadOf(limited, (problem) => findingsIn(problem).some((finding) => restoreDangerOf(finding) !== 'no'));
+  const headline = `${namesOf(limited)} ${plural(limited.length, 'is', 'are')} only partly protected`;
+  return { verdict: 'warn', headline, detail: lead && `${capitalize(lead.problem.headline)}.`, lead };
 }
 
 /** The stored backups are recent enough, but the last attempt has failed. */
@@ -138,22 +189,23 @@ function summarizeFailures(failing: readonly PageCluster[]): PageSummary {
     verdict: 'warn',
     headline: `The last backup of ${namesOf(failing)} failed`,
     detail: 'An earlier backup is still recent enough.',
+    lead: leadOf(failing, ({ findings: [{ code }] }) => code === 'backup-failed'),
   };
 }
 
-/** Returns undefined if the details show no problem with any backup or store. */
-function backupProblemsText(clusters: readonly PageCluster[]): string | undefined {
-  const affected = clusters.filter(hasBackupProblem);
+/** Returns undefined if the details show no problem with any backup or store, beyond the lead. */
+function backupProblemsText(all: readonly PageCluster[], lead: Lead | undefined): string | undefined {
+  const told = lead === undefined ? [] : findingsIn(lead.problem);
+  const affected = all
+    .map((cluster) => ({ ...cluster, findings: cluster.findings.filter((each) => !told.includes(each)) }))
+    .filter(hasBackupProblem);
   const [first] = affected;
   if (first === undefined) return undefined;
   const ofBackups = first.findings.filter(({ code }) => code in BACKUP_FINDINGS);
   const finding = ofBackups.find(({ code }) => code === 'backup-failed') ?? ofBackups[0];
   if (affected.length > 1 || finding === undefined) return `Check the backups of ${namesOf(affected)} too.`;
-  const { title, why } = findingTextOf(finding);
-  const isInHeadline =
-    first.verdict === 'bad' && finding === worstFindingOf(first) && clusters.filter(({ verdict }) => verdict === 'bad').length === 1;
-  if (isInHeadline) return why;
-  return clusters.length === 1 ? `${capitalize(title)}.` : `${first.name}: ${title}.`;
+  const { title } = findingTextOf(finding);
+  return all.length === 1 ? `${capitalize(title)}.` : `${first.name}: ${title}.`;
 }
 
 function hasBackupProblem({ protection, findings, backups, stores }: PageCluster): boolean {
@@ -161,23 +213,14 @@ function hasBackupProblem({ protection, findings, backups, stores }: PageCluster
   return hasFaultyCopies || protection === 'limited' || findings.some(({ code }) => code in BACKUP_FINDINGS);
 }
 
-function worstFindingOf({ findings }: PageCluster): Finding | undefined {
-  return findings.find((finding) => findingTextOf(finding).verdict === 'bad');
-}
-
-function backupsDetail(unhealthy: readonly PageCluster[]): string {
-  const isUnreachable = unhealthy.some(({ findings }) =>
-    findings.some(({ code, isUnreached }) => code === 'cluster-unreachable' || isUnreached === true),
-  );
-  return isUnreachable ? 'The stored backups are healthy, but no new backup can be taken.' : 'All backups are healthy.';
-}
-
-function unhealthyHeadline(unhealthy: readonly PageCluster[]): string {
-  const [first] = unhealthy;
-  const finding = first && worstFindingOf(first);
-  if (unhealthy.length > 1 || first === undefined || finding === undefined)
-    return `${namesOf(unhealthy)} ${plural(unhealthy.length, 'needs', 'need')} immediate attention`;
-  return `${first.name}: ${findingTextOf(finding).title}`;
+function backupsDetail(unhealthy: readonly PageCluster[]): string | undefined {
+  const findings = unhealthy.flatMap((cluster) => cluster.findings);
+  const ofBackups = findings.filter(({ code }) => code in BACKUP_FINDINGS);
+  // The lead has these, and the banner must not contradict it.
+  if (ofBackups.some(({ code, isShortfall }) => code !== 'backup-failed' || isShortfall === true)) return undefined;
+  const isUnreachable = findings.some(({ code, isUnreached }) => code === 'cluster-unreachable' || isUnreached === true);
+  if (isUnreachable) return 'The stored backups are healthy, but no new backup can be taken.';
+  return ofBackups.length > 0 ? 'An earlier backup is still recent enough.' : 'All backups are healthy.';
 }
 
 /** Returns the subject and verb of the headline. */
@@ -187,13 +230,10 @@ function subject(some: readonly PageCluster[], all: readonly PageCluster[]): str
   return some.length === all.length ? `All ${all.length} clusters are` : `${some.length} of ${all.length} clusters are`;
 }
 
-function reasonOf(exposed: readonly PageCluster[]): string {
-  if (exposed.length > 1) return `Affected: ${namesOf(exposed)}.`;
-  const { findings } = exposed[0]!;
-  const finding = findings.find((each) => restoreDangerOf(each) === 'yes');
-  const symptom = finding === undefined ? 'it has no recent backup' : findingTextOf(finding).title;
-  const outage = findings.find(isOutage);
-  return `${capitalize(outage === undefined ? symptom : `${findingTextOf(outage).title}, and ${symptom}`)}.`;
+function explainExposure(exposed: readonly PageCluster[], all: readonly PageCluster[]): Pick<PageSummary, 'detail' | 'lead'> {
+  if (exposed.length > 1) return { detail: exposed.length === all.length ? undefined : `Affected: ${namesOf(exposed)}.` };
+  const lead = leadOf(exposed, (problem) => findingsIn(problem).some((finding) => restoreDangerOf(finding) === 'yes'));
+  return { detail: `${capitalize(lead?.problem.headline ?? 'it has no recent backup')}.`, lead };
 }
 
 function namesOf(clusters: readonly PageCluster[]): string {

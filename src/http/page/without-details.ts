@@ -124,11 +124,15 @@ function publicCluster({
 /** Without their subjects, several findings can be identical. */
 function publicFindings(findings: readonly Finding[]): Finding[] {
   const byCode = new Map(findings.filter(({ code }) => code in FINDINGS).map((finding) => [finding.code, finding]));
-  return [...byCode.values()].map(({ code, isUnreached, isShortfall, lacksData }) => ({
+  return [...byCode.values()].map(({ code, isUnreached, isShortfall, lacksData, isUnsigned, isRestored, hasRecentCopy, role }) => ({
     code,
     measured: '',
     ...(isUnreached && { isUnreached }),
     ...(isShortfall && { isShortfall }),
     ...(lacksData && { lacksData }),
+    ...(isUnsigned && { isUnsigned }),
+    ...(isRestored && { isRestored }),
+    ...(hasRecentCopy && { hasRecentCopy }),
+    ...(role && { role }),
   }));
 }

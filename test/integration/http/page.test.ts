@@ -93,7 +93,7 @@ describe.each([
           {
             ...cluster,
             stores: [{ ...cluster.stores[0]!, error: nasty }],
-            running: [{ title: 'taking a backup', sinceMs: NOW, message: nasty, progress: 0.1 }],
+            running: [{ title: 'backup', sinceMs: NOW, message: nasty, progress: 0.1 }],
           },
         ]),
       ),
@@ -109,7 +109,7 @@ describe.each([
 test('without JavaScript everything is readable, and details open', async () => {
   const { page } = await open(await serve(troubled()), { javaScriptEnabled: false });
   expect(await page.locator('h1').innerText()).toBe('payments is not protected');
-  expect(await page.locator('#cluster-payments pre').innerText()).toContain('etcd-warden backup --cluster payments');
+  expect(await page.locator('#lead pre').innerText()).toContain('etcd-warden backup --cluster payments');
   const prod = page.locator('#cluster-prod');
   expect(await prod.locator('table').first().isVisible()).toBe(false);
   await prod.locator('summary').first().click();
@@ -145,7 +145,7 @@ describe('an open page', () => {
     model = { ...large(), clusters, nowMs: NOW + 20_000 };
     await page.clock.fastForward(REFRESH_MS);
     await expect.poll(() => page.locator('h1').innerText(), LONG_WAIT).toBe('region-4-staging is not protected');
-    expect(await page.locator('details').first().getAttribute('id')).toBe('cluster-region-4-staging');
+    expect(await page.locator('.cluster').first().getAttribute('id')).toBe('cluster-region-4-staging');
     expect(await page.locator('#cluster-region-4-staging').getAttribute('open')).not.toBeNull();
     expect(await page.locator('#cluster-region-9-prod').getAttribute('open')).not.toBeNull();
     expect(await page.evaluate('document.activeElement.closest("details").id')).toBe('cluster-region-9-prod');
@@ -184,7 +184,7 @@ describe('an open page', () => {
     await expect.poll(glanceAfterRefresh, LONG_WAIT).toEqual({ ...STALE, title: SILENT, headline: SILENT });
     const text = await page.locator('main').innerText();
     expect(text).toContain('Below is the state of 2026-05-19 14:32:08 UTC.');
-    expect(text).not.toMatch(/ago|protected|Taking a backup/i);
+    expect(text).not.toMatch(/ago|protected|reading the snapshot/i);
     await page.evaluate('scrollTo(0, document.body.scrollHeight)');
     expect(await page.evaluate('scrollY > 300 && document.querySelector(".glance").getBoundingClientRect().top')).toBe(0);
     await page.evaluate('scrollTo(0, 0)');

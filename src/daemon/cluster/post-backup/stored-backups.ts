@@ -22,6 +22,8 @@ export interface StoredBackups {
 export interface LastBackup {
   readonly backup: InventoryBackup;
   readonly stores: BackupResult['stores'];
+  /** Such a backup ends no gap. */
+  readonly isFlawed: boolean;
   /** An inventory has started after it. */
   readonly isListed: boolean;
 }
@@ -35,10 +37,11 @@ export const NOTHING_STORED: StoredBackups = {
 };
 
 export function withBackup(before: StoredBackups, result: BackupResult, backup: InventoryBackup): StoredBackups {
+  const isFlawed = backup.suspect !== undefined || backup.shortfalls !== undefined || unacceptedAfter(result, before) !== undefined;
   return {
     inventory: before.inventory,
     listingError: before.listingError,
-    lastBackup: { backup, stores: result.stores, isListed: false },
+    lastBackup: { backup, stores: result.stores, isFlawed, isListed: false },
     newest: backup,
     newestComplete: result.outcome === 'complete' ? backup : before.newestComplete,
     unaccepted: unacceptedAfter(result, before),
