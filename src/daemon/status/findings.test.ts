@@ -1,9 +1,14 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { clusterStatus } from '../../../test/support/daemon-fakes.ts';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
+import { temporaryDirectory } from '../../../test/support/watchdog.ts';
+import { loadConfig } from '../../config/load/load.ts';
 import { emptyView } from '../../doctor/unreachable-cluster.ts';
 import type { DoctorRun, Finding } from '../../doctor/types.ts';
-import { findingsOf } from './findings.ts';
+import { silentLogger } from '../../telemetry/logger.ts';
+import { Advisor, findingsOf } from './findings.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 const HOUR = 3_600_000;
@@ -16,6 +21,20 @@ function doctorRun(...findings: readonly Finding[]): DoctorRun {
     checks: [{ check: 'backups', verdict: 'bad', measured: '', findings, gaps: [] }],
   };
 }
+
+test('the step for a stopped etcd has the command of its platform, although no member responds', async () => {
+  const file = join(temporaryDirectory('advisor'), 'config.yaml');
+  writeFileSync(
+    file,
+    `clusters: {prod: {endpoints: ['http://127.0.0.1:1'], restore: {platform: systemd}}}
+stores: {disk: {type: local, path: /var/backups/etcd}}`,
+  );
+  const { config } = loadConfig({ flags: { config: file }, env: {} });
+  const advisor = new Advisor(silentLogger, new AbortController().signal);
+  await advisor.load();
+  const firstCommand = () => advisor.advise([{ code: 'no-quorum', measured: '' }], clusterStatus(NOW), config)[0]!.steps![0]!.commands[0];
+  await expect.poll(firstCommand, { timeout: 30_000 }).toBe('systemctl start --no-block etcd');
+});
 
 test('the worst problems come first, including those from the last doctor run', () => {
   const found = doctorRun({ code: 'shared-device', measured: 'x' }, { code: 'certificate-expired', measured: 'y' });

@@ -10,13 +10,14 @@ import { hasDocker, withDockerFacts } from '../../platform/instances/docker-fact
 import { listInstances } from '../../platform/instances/list.ts';
 import { isGeneric } from '../../platform/instances/match.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
-import { asFurtherWay, type Step } from '../../step.ts';
+import { asFurtherWay, noteWith, type Step } from '../../step.ts';
 import { COMPOSE_TUTORIAL } from '../../util/container.ts';
 import { memberText } from '../../util/names.ts';
+import { command } from '../../util/quote.ts';
 import { plural } from '../../util/words.ts';
 import { compareNames } from '../../util/values.ts';
 import { locationOf } from '../rolling/command-builders.ts';
-import { logCommand, restoreSteps, startCommands, startStep } from './recover.ts';
+import { isUnderDocker, logCommand, restoreSteps, startCommands, startStep } from './recover.ts';
 import { replaceSteps } from './replace.ts';
 import { type AdviceFacts, type Adviser, type DockerFacts, withoutLock } from './types.ts';
 
@@ -64,7 +65,9 @@ function reachStep({ endpoints }: AdviceFacts): Step {
 }
 
 /** No member responds, so the member list is unknown. */
-function startAllStep(why: string, { endpoints, host }: AdviceFacts): Step {
+function startAllStep(why: string, facts: AdviceFacts): Step {
+  const { endpoints, host } = facts;
+  const mayBeUnit = host === undefined && !isUnderDocker(facts);
   const commands = startCommands(host);
   const [only = ''] = endpoints;
   return {
@@ -74,6 +77,7 @@ function startAllStep(why: string, { endpoints, host }: AdviceFacts): Step {
     where: plural(endpoints.length, `the host of ${only}`, "each member's host"),
     commands,
     notes: [
+      ...(mayBeUnit ? [noteWith('if systemd runs it', command('systemctl', 'start', 'etcd'))] : []),
       'the members keep their data. If etcd already runs, it may hang: run `etcd-warden doctor` on its host',
       ...(endpoints.length === 1
         ? [`only ${only} was queried: if the cluster has other members, list them with --endpoints, and retry`]

@@ -58,7 +58,7 @@ export function restoreSteps(facts: AdviceFacts, where = 'the host of one member
   ];
 }
 
-function isUnderDocker({ host, docker }: AdviceFacts): boolean {
+export function isUnderDocker({ host, docker }: AdviceFacts): boolean {
   if (host === undefined) return docker !== undefined || isStandaloneContainer();
   return host.platform === 'docker' || (host.platform === 'plain' && host.inside !== undefined);
 }

@@ -140,7 +140,9 @@ function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {
     const partial = newest !== undefined && newest.timeMs > timeMs ? partialText(inventory) : '';
     const age = `${formatDurationShort(ageMs)} old, the limit is ${formatDurationShort(maxAgeMs)}`;
     const subject = unlisted === undefined ? `the newest ${counted} backup` : `${unlisted}; the newest known ${counted} backup`;
-    return [{ code: 'too-old', ...coverage, measured: `${subject} is ${age}${partial}${lastFailure(facts)}` }];
+    // A store that cannot be listed, and a failed attempt, have findings of their own.
+    const cause = `the newest ${unlisted === undefined ? '' : 'known '}${counted} backup is ${age}${partial}`;
+    return [{ code: 'too-old', ...coverage, cause, measured: `${subject} is ${age}${partial}${lastFailure(facts)}` }];
   }
   if (ageMs >= -CLOCK_SKEW_MS) return [];
   const measured = `the timestamp of the newest backup is ${formatDurationShort(-ageMs)} in the future: a clock is or was wrong`;
