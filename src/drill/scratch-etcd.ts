@@ -1,6 +1,6 @@
 /** Chooses and starts the scratch etcd of a drill on a restored data directory. Only this process can use it. */
 import { once } from 'node:events';
-import { writeFile } from 'node:fs/promises';
+import { chown, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { PID_FILE } from '../data-dir/drill-directory.ts';
@@ -26,9 +26,20 @@ export interface ServerOptions {
   readonly binary: EtcdBinary;
   readonly directory: string;
   readonly dataDir: string;
-  readonly member: NewMember;
+  readonly member: Pick<NewMember, 'name' | 'peerUrls'>;
   readonly databaseBytes: number;
+  /** Set if the data is no copy, but that of a real member. */
+  readonly inPlace?: InPlace;
   readonly signal: AbortSignal;
+}
+
+interface InPlace {
+  readonly walDir: string | undefined;
+  /** Undefined if it is unknown. */
+  readonly quota: number | undefined;
+  /** The owner of the data. */
+  readonly account: { readonly uid: number; readonly gid: number };
+  readonly descriptors: readonly number[];
 }
 
 /** Another process can take a free port before etcd listens on it. */
@@ -47,12 +58,18 @@ const QUOTA_BYTES = 8 * 2 ** 30;
  * @throws WardenError `verification-failed` if etcd rejects the data; `disk-full`, `failed` for problems with the host
  */
 export async function startServer(options: ServerOptions): Promise<DrillServer> {
+  const { directory, inPlace } = options;
   const { certificate, key } = createDrillCertificate(new Date());
-  await writeFile(join(options.directory, 'tls.pem'), certificate, { mode: 0o600 });
-  await writeFile(join(options.directory, 'tls.key'), key, { mode: 0o600 });
+  for (const [name, text] of Object.entries({ 'tls.pem': certificate, 'tls.key': key })) {
+    await writeFile(join(directory, name), text, { mode: 0o600 });
+    if (inPlace !== undefined) await chown(join(directory, name), inPlace.account.uid, inPlace.account.gid);
+  }
+  // Only a drill looks for the etcd of an earlier run.
+  const pidFile = inPlace === undefined ? join(directory, PID_FILE) : '/dev/null';
+  const guard = inPlace && { ...inPlace, directory, isUrgent: true };
   for (let attempt = 1; ; attempt += 1) {
-    const access = accessTo(options.directory, await findFreePort());
-    const etcd = await startGuarded(options.binary.path, argumentsFor(options, access), join(options.directory, PID_FILE));
+    const access = accessTo(directory, await findFreePort());
+    const etcd = await startGuarded(options.binary.path, argumentsFor(options, access), pidFile, guard);
     try {
       await waitUntilReady(etcd, access, options);
       return serverOf(etcd, access);
@@ -93,17 +110,19 @@ function accessTo(directory: string, port: number): ClusterAccess {
   };
 }
 
-function argumentsFor({ binary, dataDir, member, databaseBytes }: ServerOptions, { endpoints, tls }: ClusterAccess): string[] {
+function argumentsFor({ binary, dataDir, member, databaseBytes, inPlace }: ServerOptions, { endpoints, tls }: ClusterAccess): string[] {
   const peer = member.peerUrls.join(',');
+  const quota = Number.isFinite(inPlace?.quota) ? inPlace?.quota : Math.max(QUOTA_BYTES, 2 * databaseBytes);
   return [
     `--name=${member.name}`,
     `--data-dir=${dataDir}`,
+    ...(inPlace?.walDir === undefined ? [] : [`--wal-dir=${inPlace.walDir}`]),
     `--listen-client-urls=${endpoints[0]}`,
     `--advertise-client-urls=${endpoints[0]}`,
     // There are no other members, so any port will do.
     '--listen-peer-urls=https://127.0.0.1:0',
     `--initial-advertise-peer-urls=${peer}`,
-    `--initial-cluster=${member.name}=${peer}`,
+    `--initial-cluster=${member.peerUrls.map((url) => `${member.name}=${url}`).join(',')}`,
     ...['', 'peer-'].flatMap((scope) => [
       `--${scope}cert-file=${tls?.certFile}`,
       `--${scope}key-file=${tls?.keyFile}`,
@@ -113,9 +132,9 @@ function argumentsFor({ binary, dataDir, member, databaseBytes }: ServerOptions,
     '--logger=zap',
     '--log-outputs=stderr',
     '--log-level=warn',
-    `--quota-backend-bytes=${Math.max(QUOTA_BYTES, 2 * databaseBytes)}`,
-    // The flag exists since 3.5. The data is deleted anyway, and fsync would slow down another etcd on the same disk.
-    ...(binary.minor === '3.4' ? [] : ['--unsafe-no-fsync']),
+    `--quota-backend-bytes=${quota}`,
+    // The flag exists since 3.5. A copy is deleted anyway, and fsync would slow down another etcd on the same disk.
+    ...(binary.minor === '3.4' || inPlace !== undefined ? [] : ['--unsafe-no-fsync']),
   ];
 }
 

@@ -57,7 +57,7 @@ export interface Manifest {
   readonly label?: string;
   /** The host that took the backup. Only advice and the report use it. */
   readonly host?: string;
-  /** The data directory of the member on that host, if it has one. Only advice uses it. */
+  /** The data directory of the member on that host, if it has one. Advice uses it, and `recover` for an etcd that has exited. */
   readonly dataDir?: string;
   /** The cluster ID before and after the snapshot stream. It is `0` for an imported backup, whose cluster is unknown. */
   readonly clusterId: string;

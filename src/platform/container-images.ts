@@ -5,8 +5,9 @@
 import { chmod, constants, copyFile, mkdir, readFile, realpath, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isWithin } from '../util/mounts.ts';
-import { runBinary } from '../util/run-binary.ts';
+import { runBinary, type RunResult } from '../util/run-binary.ts';
 import { tryParseJson } from '../util/values.ts';
+import { succeeds } from '../util/waiting.ts';
 import { exists, readText } from './instances/files.ts';
 import { readKubeletSockets } from './start/kubelet.ts';
 
@@ -44,6 +45,29 @@ export async function copyFromImage({ image, paths }: ImageFile, target: string,
     // An interrupted command may have mounted the image. containerd drops a forgotten snapshot after a day.
     await ctr(['unmount', '--rm', ...flags, mountPoint]).catch(() => undefined);
     await rmdir(mountPoint).catch(() => undefined);
+  }
+}
+
+/**
+ * Docker copies only from a container, so this creates one that never starts. The member's own container will not do:
+ * its etcd may have replaced the binary.
+ * @param target a new file in a private directory
+ * @returns false if Docker fails, or the image has none of the paths
+ */
+export async function copyFromDockerImage({ image, paths }: ImageFile, target: string, signal: AbortSignal): Promise<boolean> {
+  const docker = (args: readonly string[], cancel?: AbortSignal): Promise<RunResult> =>
+    runBinary('docker', args, { timeoutMs: CTR_TIMEOUT_MS, signal: cancel });
+  const created = await docker(['create', '--network', 'none', '--entrypoint', '/none', '--', image], signal);
+  if (created.error !== undefined) return false;
+  const id = created.stdout.trim();
+  try {
+    for (const path of paths) {
+      const { error } = await docker(['cp', '--follow-link', `${id}:${path}`, target], signal);
+      if (error === undefined) return await succeeds(chmod(target, 0o755));
+    }
+    return false;
+  } finally {
+    await docker(['rm', '--volumes', id]);
   }
 }
 

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { describeLackingKeys } from '../backup/inventory/kept-keys.ts';
 import { scratchDirectory } from '../config/scratch-directory.ts';
+import { exists } from '../data-dir/files.ts';
 import { hasV2Data } from '../data-dir/v2-data.ts';
 import { readCertificateFile } from '../doctor/certificates/chain.ts';
 import { refused, WardenError } from '../errors.ts';
@@ -33,6 +34,7 @@ import { hasMemberId, isRunning, lostHostsOf, othersOf } from './decide/members.
 import { hasNamedSource } from './decide/progress.ts';
 import type { ConfirmedRebuild, GatheredFacts, OldCluster } from './decide/types.ts';
 import { checkHost } from './host/local-member.ts';
+import { findPrivateBinary } from './host/private-etcd.ts';
 import { alone, checkEdits, readMembershipChanges, readPrivateChanges, serviceOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Rebuild } from './journal.ts';
@@ -51,7 +53,7 @@ import {
 
 export interface Proposal {
   readonly rebuild: Omit<Rebuild, keyof ConfirmedRebuild> &
-    Pick<Rebuild, 'named' | 'controlPlane' | 'sourceHosts' | 'bump' | 'omitsLeaderKeys'>;
+    Pick<Rebuild, 'named' | 'controlPlane' | 'sourceHosts' | 'bump' | 'omitsLeaderKeys' | 'verifiesInPlace'>;
   readonly origin: GatheredFacts['source'];
   readonly databaseBytes: number;
   /** Set if this host needs a new control plane. */
@@ -84,7 +86,7 @@ export async function proposeRebuild(
   const { member } = situation;
   const planner = request.controlPlane && new ControlPlanePlanner(request.controlPlane, context);
   const usesInstalledService = planner === undefined && member.pod === undefined;
-  const service = usesInstalledService ? await checkService(member, context) : { warnings: [], edits: [] };
+  const service = usesInstalledService ? await checkService(member, request, context) : { warnings: [], edits: [] };
   let chosen: ChosenSource | undefined;
   try {
     chosen = await chooseSource(situation, { ...request, sink: planner?.sink }, context);
@@ -106,12 +108,13 @@ export async function proposeRebuild(
     // Describe the rebuild for the journal, the decision and the screen.
     const access = await situation.probe.accessTo(situation.current.clusterId);
     const losesV2 = lacksV2Data(prepared) || (await hasV2Data(member, context.signal));
+    const verifiesInPlace = await lacksPrivateBinary(member, request, prepared, context);
     const origin = await describeOrigin(situation, prepared);
     const preview = await previewSource(chosen, access, request, context);
     const dataWarnings = await readDataWarnings(prepared, planned, context);
     const leftOutNotes = await findLeftOutNotes({ ...request.options, source: chosen.selector }, prepared, context.inputs, context);
     return {
-      rebuild: { ...newRebuild(request, chosen, { revisions, planned, losesV2 }), dropsBumpedHistory, logins },
+      rebuild: { ...newRebuild(request, chosen, { revisions, planned, losesV2 }), dropsBumpedHistory, logins, verifiesInPlace },
       planned,
       origin,
       databaseBytes: prepared.request.source.databaseBytes,
@@ -128,6 +131,7 @@ export async function proposeRebuild(
         ...choiceWarningsOf(chosen),
         ...valueCheckSentences(prepared.request.source.valueCheck),
         ...service.warnings,
+        ...(verifiesInPlace ? [inPlaceWarning(prepared.minor.minor)] : []),
         ...loginWarnings,
         ...quotaWarnings,
         ...prepared.leases.warnings,
@@ -142,14 +146,36 @@ export async function proposeRebuild(
 }
 
 /** Checks that the unit or static pod could start the new member, and that its settings can be edited. */
-async function checkService(member: LocalMember, context: RecoverContext): Promise<Pick<Proposal, 'warnings' | 'edits'>> {
+async function checkService(
+  member: LocalMember,
+  { options }: SourceRequest,
+  context: RecoverContext,
+): Promise<Pick<Proposal, 'warnings' | 'edits'>> {
   const { signal } = context;
   const warnings = await checkHost(member, { joins: false }, context);
+  if (member.operated !== undefined) {
+    if (options.owner === undefined && !(await exists(member.dataDir)))
+      throw refused(`${member.dataDir} is missing, so it is unknown which user runs etcd`, 'name that user with --owner');
+    return { warnings, edits: [] };
+  }
   const permanent = await readMembershipChanges(member, alone(member), signal);
   const temporary = await readPrivateChanges(member, signal);
   await checkEdits(member, [...permanent, ...temporary], signal);
   const edits = await checkEdits(member, permanent, signal);
   return { warnings, edits };
+}
+
+async function lacksPrivateBinary(
+  { operated }: LocalMember,
+  { applier }: SourceRequest,
+  { minor }: PreparedRestore,
+  { signal }: RecoverContext,
+): Promise<boolean> {
+  return operated !== undefined && (await findPrivateBinary(applier.etcd, minor.minor, signal)) === undefined;
+}
+
+function inPlaceWarning(minor: string): string {
+  return `KEEP CLIENTS AWAY until the data is verified: that happens only after etcd has started, because this host has no etcd ${minor} binary. To verify it first, name one with --etcd`;
 }
 
 /** The operator has declared nothing yet, so every member that does not run counts as lost. */

@@ -129,7 +129,7 @@ export async function checkJoin(journal: JoinJournal, situation: Situation | und
   // The recovered cluster may not run yet. It most likely has the users of the old data.
   pushAll(warnings, await checkLogin(situation.disk?.summary, accessOf(cluster), { ...member, mayChange: true }));
   const edits = await checkJoinEdits(member, signal);
-  const [obstacle] = await findObstacles(member, managerOf(journal), signal);
+  const [obstacle] = await findObstacles(member, managerOf(journal, context), signal);
   if (obstacle !== undefined) throw refused(obstacle, 'fix that, and run the same command again');
   const noRoom = await findFreshStartObstacle(member, databaseBytes, signal);
   if (noRoom !== undefined) throw refused(noRoom.message, noRoom.hint);

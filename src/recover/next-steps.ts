@@ -26,12 +26,15 @@ import { stepsAfterNewControlPlane } from './kubeadm/rebuild.ts';
 const MAX_NAMES = 10;
 
 /** A bare host is enough if both members use the same scheme and port. */
-export function joinCommandOf({ clientUrl }: LocalMember, other: OldMember, flags: readonly string[]): string {
+export function joinCommandOf({ clientUrl, operated }: LocalMember, other: OldMember, flags: readonly string[]): string {
   const own = parseEndpoint(clientUrl, false);
   const theirs = other.clientUrls.map((url) => parseEndpoint(url, false));
   const isAlike = theirs.length > 0 && theirs.every(({ port, secure }) => port === own.port && secure === own.secure);
   const isSameHost = theirs.some(({ host }) => host === own.host);
-  const memberFlag = isSameHost ? ['--member', other.name] : [];
+  // Its directory also tells a container from a neighbor with the same names.
+  const dataDir = operated?.network?.peerDataDirs[hostOf(other.peerUrls[0] ?? '')];
+  const byName = isSameHost ? ['--member', other.name] : [];
+  const memberFlag = dataDir === undefined ? byName : ['--data-dir', dataDir];
   return command('etcd-warden', 'recover', '--join', isAlike ? own.host : clientUrl, ...memberFlag, ...flags);
 }
 

@@ -12,7 +12,6 @@ import { hostAndPort, isLoopback, parseEndpoint } from '../etcd/transport/endpoi
 import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
 import { type Claim, CLAIM_MAX_BYTES, decodeClaim, encodeClaim } from '../format/claim.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
-import { settingOf, type UsedSettings } from '../platform/settings.ts';
 import { sendRequest } from '../util/net/http-request.ts';
 import { abortAfter, withTimeout } from '../util/timeouts.ts';
 import { compareNames } from '../util/values.ts';
@@ -56,6 +55,9 @@ export class AddressProbe {
   /** Returns the addresses at which this host can query a member. etcd advertises `localhost` by default. */
   clientUrlsOf({ peerUrls: [peerUrl], clientUrls }: Pick<ListedMember, 'peerUrls' | 'clientUrls'>): string[] {
     const isRemote = (url: string): boolean => URL.canParse(url) && /^https?:/.test(url) && !isLoopback(parseEndpoint(url, false));
+    // What a container advertises may lead to a neighbor on this host, such as its loopback address.
+    const isOwnContainer = this.#member.operated?.network !== undefined && this.#member.peerUrls.includes(peerUrl ?? '');
+    if (isOwnContainer) return [this.#member.localUrl];
     if (peerUrl === undefined || !isRemote(peerUrl)) return [...clientUrls];
     const usable = clientUrls.filter((url) => isRemote(url) && !/\/\/(?:0\.0\.0\.0|\[::\])/.test(url));
     return usable.length > 0 ? usable : [withHostOf(peerUrl, this.#member.clientUrl)];
@@ -271,12 +273,10 @@ export function listedOf({ id, state: _state, ...member }: OldMember): ListedMem
 const { createServer } = process.getBuiltinModule('node:http');
 
 const PATH = '/etcd-warden/claim';
-const DEFAULT_LISTEN_URL = 'http://localhost:2380';
 const FETCH_TIMEOUT_MS = 2_000;
 
 /** @returns a function that frees the port for etcd */
-export async function serveClaim(claim: Claim, launch: UsedSettings): Promise<() => Promise<void>> {
-  const urls = (settingOf(launch, 'listen-peer-urls') ?? DEFAULT_LISTEN_URL).split(',').filter((url) => /^https?:/.test(url));
+export async function serveClaim(claim: Claim, urls: readonly string[]): Promise<() => Promise<void>> {
   const servers = urls.map((url) => {
     const { host, port } = parseEndpoint(url, false);
     // An old member takes the status 403 or 410 for its removal, and exits.

@@ -57,6 +57,8 @@ export interface PlanRequest {
   /** Undefined with `--join` and `--undo`. */
   readonly rebuild: RebuildRequest | undefined;
   readonly degraded: boolean;
+  /** Throws if this command cannot carry the plan out. */
+  readonly check?: (plan: Plan) => void;
   /** In a helper pod: what only Kubernetes knows. */
   readonly fromCluster?: Pick<GatheredFacts, 'diagnosis'> & { readonly refine: (situation: Situation) => Promise<Situation> };
 }
@@ -93,6 +95,7 @@ export async function planRun(
     for (;;) {
       const decision = decide(facts);
       if (decision.action === 'refuse') throw decision;
+      if (decision.action !== 'gather') request.check?.(decision);
       isRepair = decision.action === 'repair';
       if (decision.action !== 'gather') return { plan: decision, readings };
       facts = { ...facts, [decision.fact]: await gatherers[decision.fact](facts) };

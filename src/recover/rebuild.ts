@@ -5,6 +5,7 @@ import type { RestoreRecord } from '../format/types.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { readAttempts } from '../platform/attempts/read.ts';
+import { readIdentity } from '../platform/instances/list.ts';
 import { checkRestored } from '../restore/check/check.ts';
 import { patroniLinesOf } from '../restore/build/database/omitted-keys.ts';
 import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
@@ -15,13 +16,23 @@ import { pushAll } from '../util/values.ts';
 import { count } from '../util/words.ts';
 import { configuredQuotaOf } from '../platform/quota-setting.ts';
 import type { RestoredCheck } from '../restore/check/types.ts';
-import { accessAt, type RecoverContext } from './context.ts';
+import { accessAt, type MemberAccess, type RecoverContext } from './context.ts';
 import type { ControlPlaneOptions } from './control-plane.ts';
 import { INSTALL_STEP, REGISTER_STEP } from './kubeadm/steps.ts';
 import { rebuildOrder } from './decide/order.ts';
 import { recordedIn } from './decide/progress.ts';
 import { listOldData, type MovedData, putOldDataBack } from './host/old-data.ts';
-import { alone, configure, enterPrivateAddress, leavePrivateAddress, serviceOf, START_TIMEOUT_MS, startAndWait } from './host/service.ts';
+import { findPrivateBinary, withPrivateEtcd } from './host/private-etcd.ts';
+import {
+  alone,
+  configure,
+  enterPrivateAddress,
+  leavePrivateAddress,
+  serviceOf,
+  START_TIMEOUT_MS,
+  startAndWait,
+  stopIfRestarted,
+} from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { type Rebuild, type RebuildJournal, saveJournal } from './journal.ts';
 import { makeRoom } from './room.ts';
@@ -29,7 +40,7 @@ import { fixedOptionsOf, type SourceRequest } from './source.ts';
 import { type RecoveryStep, stepsOf } from './run/runner.ts';
 import { hostWorkOf } from './steps.ts';
 import { backUpSuccessor, publishSuccessions, recordSuccession } from './succession.ts';
-import { startWithoutRival, waitForOthers } from './waiting.ts';
+import { startWithoutRival, stopBesideRival, waitForOthers } from './waiting.ts';
 import { countOwnKeys, listApiServers } from './writes.ts';
 import { memberText } from '../util/names.ts';
 import type { RecoveryStepName } from './decide/types.ts';
@@ -75,9 +86,12 @@ export function rebuildSteps(
           return paths.length === 0 ? [] : [`corrected the settings of ${member.label}`];
         },
       },
-      check: { title: 'start etcd on a private client address, and verify its data', run: check },
+      check: {
+        title: rebuild.verifiesInPlace === true ? 'verify its data' : 'start etcd on a private client address, and verify its data',
+        run: (journal, context) => check(journal, request, context),
+      },
       'start-etcd': {
-        title: `check that no other host recovers this cluster, and start ${member.label}`,
+        title: `check that no other host recovers this cluster, and ${member.platform === 'plain' ? 'ask you to start' : 'start'} ${member.label}`,
         async run(journal, context) {
           await startWithoutRival(journal, flags, context);
           return [`etcd listens at ${member.clientUrl}`];
@@ -102,6 +116,7 @@ export function rebuildSteps(
 async function build(journal: RebuildJournal, request: SourceRequest, context: RecoverContext): Promise<StepNote[]> {
   const { loss } = journal;
   if (loss === undefined) throw new TypeError('no data is moved aside without an account');
+  await stopEarlyStart(journal, context);
   journal.successor = successorOf(alone(journal.member), journal.rebuild);
   await saveJournal(journal);
   const { record, notes } = await buildMember({ ...journal, loss }, request, context);
@@ -157,39 +172,73 @@ export async function buildMember(
   return { record, notes };
 }
 
-async function check(journal: RebuildJournal, context: RecoverContext): Promise<StepNote[]> {
+async function check(journal: RebuildJournal, { applier, flags }: RebuildRequest, context: RecoverContext): Promise<StepNote[]> {
+  const { member, rebuild } = journal;
+  if (member.operated === undefined) return checkInService(journal, context);
+  if (rebuild.verifiesInPlace === true) {
+    // A power cut may have stopped it again.
+    await startWithoutRival(journal, flags, context);
+    const notes = await verify(journal, accessAt(context, member.localUrl), context);
+    // Until it had its record, another recovery could take it for an unrelated cluster.
+    await stopBesideRival(journal, context);
+    return notes;
+  }
+  const binary = await findPrivateBinary(applier.etcd, rebuild.etcdVersion, context.signal);
+  if (binary === undefined)
+    throw refused(`this host no longer has an etcd ${rebuild.etcdVersion} binary that could verify the data`, 'name one with --etcd');
+  await stopEarlyStart(journal, context);
+  return withPrivateEtcd(member, binary, context.signal, (access) => verify(journal, access, context));
+}
+
+/** If etcd was started on the new data, clients may have written to it. */
+async function stopEarlyStart(journal: RebuildJournal, context: RecoverContext): Promise<void> {
+  const { member, successor } = journal;
+  if (member.operated === undefined || !(await serviceOf(member).isStarted(context.signal))) return;
+  if (successor !== undefined && (await readIdentity(member))?.clusterId === successor) {
+    journal.mayHaveServed = true;
+    await saveJournal(journal);
+  }
+  await stopIfRestarted(member, context);
+}
+
+/** Moves the unit or static pod to a private address for the check. */
+async function checkInService(journal: RebuildJournal, context: RecoverContext): Promise<StepNote[]> {
   const { member } = journal;
-  const { signal, progress } = context;
+  const { signal } = context;
   const service = serviceOf(member);
   // After a kill, etcd may be running at an earlier private address.
   if (await service.isStarted(signal)) await service.stop(signal);
   const access = await enterPrivateAddress(journal, context);
-  const compareRecord = recordedIn(journal, 'restoreRecord');
-  let result: RestoredCheck;
-  let freed: readonly StepNote[] = [];
   try {
-    await startAndWait(member, access.endpoints[0], signal);
-    result = await checkRestored({
-      compareRecord,
-      access,
-      keyPrefix: context.cluster.keyPrefix,
-      signal,
-      progress,
-      timeoutMs: START_TIMEOUT_MS,
-    });
-    if (result.outcome !== 'waiting' && result.outcome !== 'differs') {
-      journal.ownKeyCount ??= await countOwnKeys(access, context);
-      journal.apiServers ??= await listApiServers(access, signal);
-      const quota = configuredQuotaOf(await service.readLaunch(signal));
-      freed = await makeRoom(access, { quota, isBumped: journal.rebuild.bump !== undefined }, context);
-      // Other hosts must recognize it as a successor from the moment that it serves clients.
-      await recordSuccession(journal, access, context);
-    }
+    await startAndWait(member, access.endpoints[0], context);
+    return await verify(journal, access, context);
   } finally {
     // After a signal, the next run does this.
     if (!signal.aborted) await service.stop(signal).then(() => leavePrivateAddress(journal, signal));
   }
-  return [verdictOf(result, journal.rebuild, 'no client has seen it'), ...freed];
+}
+
+/** Verifies the running member, and prepares it for its clients. */
+async function verify(journal: RebuildJournal, access: MemberAccess, context: RecoverContext): Promise<StepNote[]> {
+  const { member, rebuild } = journal;
+  const { signal, progress, cluster } = context;
+  const compareRecord = recordedIn(journal, 'restoreRecord');
+  const result = await checkRestored({
+    compareRecord,
+    access,
+    keyPrefix: cluster.keyPrefix,
+    signal,
+    progress,
+    timeoutMs: START_TIMEOUT_MS,
+  });
+  const verdict = verdictOf(result, rebuild, journal.mayHaveServed === true ? 'keep clients away' : 'no client has seen it');
+  journal.ownKeyCount ??= await countOwnKeys(access, context);
+  journal.apiServers ??= await listApiServers(access, signal);
+  const quota = configuredQuotaOf(await serviceOf(member).readLaunch(signal));
+  const freed = await makeRoom(access, { quota, isBumped: rebuild.bump !== undefined }, context);
+  // Other hosts must recognize it as a successor from the moment that it serves clients.
+  await recordSuccession(journal, access, context);
+  return [verdict, ...freed];
 }
 
 /** @throws WardenError unless etcd serves the data that was built */

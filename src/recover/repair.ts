@@ -42,7 +42,7 @@ export async function openLocalReplace(
     member: name,
     peerUrls: isListed ? undefined : peerUrls,
     dataPaths: { dataDir, walDir },
-    managedBy: { manager: managerOf(journal) },
+    managedBy: { manager: managerOf(journal, context) },
     healthy,
     degraded,
     dataMoved: false,

@@ -289,7 +289,7 @@ export function listedFrom({ isLearner, ...member }: StoredMember): ListedMember
 }
 
 /** A survivor recovers without its backups, so an unreadable one lists no members. */
-async function readMembersOf({ id }: Backup, context: RecoverContext): Promise<ListedMember[]> {
+export async function readMembersOf({ id }: Backup, context: RecoverContext): Promise<ListedMember[]> {
   try {
     const { source, summary } = await openBase(id, context.inputs, context);
     await source.close();

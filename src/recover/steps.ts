@@ -49,7 +49,7 @@ export async function withHostState(
 }
 
 /** The steps that a rebuild, a join and an undo share. */
-export function hostWorkOf({ label, pods, units = [], dependents }: LocalMember): Record<HostStepName, StepWork<SavedJournal>> {
+export function hostWorkOf({ platform, label, pods, units = [], dependents }: LocalMember): Record<HostStepName, StepWork<SavedJournal>> {
   const stopped = [label, ...dependents].join(', ');
   const controlPlane = [...pods, ...units];
   return {
@@ -61,9 +61,9 @@ export function hostWorkOf({ label, pods, units = [], dependents }: LocalMember)
       },
     },
     'stop-etcd': {
-      title: `stop ${stopped}`,
-      async run({ member }, { signal }) {
-        await serviceOf(member).stop(signal);
+      title: platform === 'plain' ? `ask you to stop ${label}, if it runs` : `stop ${stopped}`,
+      async run({ member }, context) {
+        await serviceOf(member, context).stop(context.signal);
         return [`stopped ${stopped}`];
       },
     },

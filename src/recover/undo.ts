@@ -25,7 +25,7 @@ import { takeBackOrder, undoOrder } from './decide/order.ts';
 import type { GatheredFacts, OldCluster, OldMember, UndoStepName } from './decide/types.ts';
 import { isTakenBack, recordedIn } from './decide/progress.ts';
 import { locateUndoneData, putOldDataBack } from './host/old-data.ts';
-import { leavePrivateAddress, reloadUnits, serviceOf, tryStart } from './host/service.ts';
+import { leavePrivateAddress, reloadUnits, serviceOf, stopIfRestarted, tryStart } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { type JoinJournal, putFilesBack, type RebuildJournal, type SavedJournal } from './journal.ts';
 import { AddressProbe, listedOf, type Recorded } from './old-cluster.ts';
@@ -171,7 +171,9 @@ async function leaveSuccessor(
   return [`removed ${memberText(member.name)} from cluster ${successor}`];
 }
 
-async function putBack(journal: SavedJournal, { signal }: RecoverContext): Promise<StepNote[]> {
+async function putBack(journal: SavedJournal, context: RecoverContext): Promise<StepNote[]> {
+  const { signal } = context;
+  await stopIfRestarted(journal.member, context);
   await leavePrivateAddress(journal, signal);
   const kept = await putOldDataBack(journal);
   await putFilesBack(journal, signal);
@@ -196,8 +198,9 @@ async function startOld(journal: SavedJournal, request: UndoRequest, context: Re
     await service.release?.(context.signal);
     return [];
   }
+  await stopIfRestarted(member, context);
   await refuseSecondQuorum(journal, request, context);
-  const failure = await tryStart(member, context.signal);
+  const failure = await tryStart(member, context);
   return [
     failure === undefined ? `started the old member ${member.name}` : { warning: `the old member ${member.name} is down: ${failure}` },
   ];
@@ -211,14 +214,14 @@ async function startOnPresentData(journal: SavedJournal, request: UndoRequest, c
     return [{ warning: `etcd stays stopped, because ${member.dataDir} has no data` }];
   }
   if (current.clusterId === member.identity?.clusterId) return startOld(journal, request, context);
-  const failure = await tryStart(member, context.signal);
+  const failure = await tryStart(member, context);
   return [failure === undefined ? `started ${member.label}` : { warning: `${member.label} is down: ${failure}` }];
 }
 
 /** A host that never joined the undone cluster has nothing to put back. */
 export async function startWithoutUndo(run: HostWithoutRun, request: UndoRequest, context: RecoverContext): Promise<string | undefined> {
   await refuseSecondQuorum(run, request, context);
-  return tryStart(run.member, context.signal);
+  return tryStart(run.member, context);
 }
 
 type HostWithoutRun = NeverJoined & Pick<SavedJournal, 'member' | 'earlier'>;
@@ -243,7 +246,8 @@ async function refuseSecondQuorum(journal: SavedJournal | HostWithoutRun, reques
   const origins = graphOf(journal.earlier).ancestryOf(cluster.clusterId).records;
   const successions = [...recorded.successions, ...origins, ...(journal.mode === 'never-joined' ? [] : withdrawnOf(journal))];
   const observed = await probe.observe([cluster], [], { ...recorded, successions });
-  const isForced = isSet(await serviceOf(member).readLaunch(signal), 'force-new-cluster');
+  // An operator is told to remove that flag at the start.
+  const isForced = member.operated === undefined && isSet(await serviceOf(member).readLaunch(signal), 'force-new-cluster');
   const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer, firstMember, isForced });
   if (refusal !== undefined) throw refusal;
 }
@@ -281,7 +285,8 @@ async function readLeftMembers(journal: SavedJournal, signal: AbortSignal): Prom
 /** A member that starts without a quorum serves only its peers, so this uses the peer certificate of this host's member. */
 async function fetchPeerClusterId(other: OldMember, member: LocalMember, signal: AbortSignal): Promise<string | undefined> {
   const launch = await serviceOf(member).readLaunch(signal);
-  const tls = { certFile: settingOf(launch, 'peer-cert-file'), keyFile: settingOf(launch, 'peer-key-file') };
+  const pathOf = (flag: string): string | undefined => launch.tlsFiles?.[flag] ?? settingOf(launch, flag);
+  const tls = { certFile: pathOf('peer-cert-file'), keyFile: pathOf('peer-key-file') };
   const [peer] = await probePeers([listedOf(other)], tls, { signal, timeoutMs: PEER_TIMEOUT_MS });
   return peer?.clusterId === undefined ? undefined : hex(peer.clusterId);
 }

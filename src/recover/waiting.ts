@@ -8,6 +8,8 @@ import { ownKey } from '../etcd/kv/own-keys.ts';
 import type { ListedMember } from '../etcd/types.ts';
 import { type Claim, CLAIM_SCHEMA } from '../format/claim.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
+import { isAnyOnThisHost } from '../platform/instances/match.ts';
+import { listenPeerUrlsOf } from '../platform/service/start.ts';
 import type { Store } from '../store/types.ts';
 import { pushAll } from '../util/values.ts';
 import { plural } from '../util/words.ts';
@@ -21,11 +23,13 @@ import { evaluateLateList } from './decide/quorum.ts';
 import { claimedBy, hasChangedHost, recordedIn } from './decide/progress.ts';
 import type { OldCluster, OldMember } from './decide/types.ts';
 import { locateOldData } from './host/old-data.ts';
-import { serviceOf, startAndWait } from './host/service.ts';
+import { knowsPeerListener, serviceOf, startAndWait } from './host/service.ts';
+import type { LocalMember } from './host/types.ts';
 import { type RebuildJournal, retireJournal, saveJournal } from './journal.ts';
 import { joinCommandOf } from './next-steps.ts';
 import { AddressProbe, type Recorded, serveClaim } from './old-cluster.ts';
 import { listedFrom, readMembersIn } from './situation.ts';
+import { addSuccessions, publishSuccessions } from './succession.ts';
 
 const POLL_MS = 500;
 const KEY_TIMEOUT_MS = 3_000;
@@ -99,6 +103,7 @@ export async function startWithoutRival(journal: RebuildJournal, flags: readonly
   const { member } = journal;
   const { signal } = context;
   const service = serviceOf(member);
+  const wasStarted = await service.isStarted(signal);
   let mayBeStarting = false;
   while (!(await service.isStarted(signal))) {
     const late = await addLateMembers(journal, context);
@@ -112,14 +117,39 @@ export async function startWithoutRival(journal: RebuildJournal, flags: readonly
     await waitForOthers(journal, { flags, running: gate.members.map(({ name }) => name) }, context);
   }
   journal.mayHaveServed = true;
+  // Its own record is written only after the start, so until then the stores have to show what it supersedes.
+  if (journal.rebuild.verifiesInPlace === true && journal.isPublished !== true) await publishBeforeStart(journal, context);
   const closedMs = performance.now();
-  await startAndWait(member, member.localUrl, signal);
-  if (!mayBeStarting || performance.now() - closedMs < HOLD_MS) return;
-  // The start took so long that a rival may have seen neither the claim nor etcd.
+  await startAndWait(member, member.localUrl, context);
+
+  // A rival may have seen neither the claim nor etcd: the start took long, or a supervisor made it without a claim.
+  const isSlow = performance.now() - closedMs >= HOLD_MS;
+  const isUnclaimed = wasStarted ? !journal.done.includes('start-etcd') : !knowsPeerListener(member);
+  const mayHaveMissedRival = member.operated === undefined ? isSlow && mayBeStarting : isSlow || isUnclaimed;
+  if (mayHaveMissedRival) await stopBesideRival(journal, context);
+}
+
+/** @throws WardenError `refused`, once the new member has stopped again, if another host recovers the cluster */
+export async function stopBesideRival(journal: RebuildJournal, context: RecoverContext): Promise<void> {
   const { gate } = await probeOthers(journal, {}, context);
   if (gate.action !== 'refuse' || gate.rule !== 'rival') return;
-  await service.stop(signal);
+  await serviceOf(journal.member, context).stop(context.signal);
   throw gate;
+}
+
+/** The step after the check publishes the records again, and reports a store that fails. */
+async function publishBeforeStart(journal: RebuildJournal, context: RecoverContext): Promise<void> {
+  addSuccessions(journal, context.cluster.name, context.now());
+  await saveJournal(journal);
+  await publishSuccessions(journal, context);
+  await saveJournal(journal);
+}
+
+/** Returns the URLs at which this host can take the place of the member's peer port. */
+async function listClaimUrls(member: LocalMember, signal: AbortSignal): Promise<string[]> {
+  if (knowsPeerListener(member)) return listenPeerUrlsOf(await serviceOf(member).readLaunch(signal));
+  const areHere = await Promise.all(member.peerUrls.map((url) => isAnyOnThisHost([url], signal)));
+  return member.peerUrls.filter((_, index) => areHere[index]);
 }
 
 type FinalGate = Exclude<Gate, { action: 'await-withdrawal' }>;
@@ -130,7 +160,7 @@ async function claimCluster(journal: RebuildJournal, context: RecoverContext): P
   context.progress({ step: 'start-etcd', message: 'checking that no other host recovers this cluster' });
   const claim = await nextClaim(journal, context);
   const hasPeers = othersOf(journal.rebuild.clusters).length > 0;
-  const close = hasPeers ? await serveClaim(claim, await serviceOf(journal.member).readLaunch(signal)) : undefined;
+  const close = hasPeers ? await serveClaim(claim, await listClaimUrls(journal.member, signal)) : undefined;
   try {
     const claimedMs = performance.now();
     const stores = await publishClaim(inputs.stores, cluster.name, claim, context);

@@ -2,7 +2,7 @@
 /** Runs the image and the host's command beside etcd on a real Docker engine. All tests share one host. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { addDockerHost, ETCD_BY_FLAGS, ETCD_BY_SCRIPT, Project } from '../support/nodes/docker.ts';
+import { addDockerHost, ETCD_BY_FLAGS, ETCD_BY_SCRIPT, Project, threeMembers } from '../support/nodes/docker.ts';
 import { SHARED } from '../support/nodes/network.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Bucket, type Site, startSite } from '../support/nodes/systemd/site.ts';
@@ -171,17 +171,7 @@ describe('the image', () => {
 });
 
 describe('on the host', () => {
-  const NAMES = ['etcd', 'second', 'third'];
-  const memberOf = (name: string): object => ({
-    image: 'etcd',
-    command: [
-      `etcd --name=${name} --data-dir=/etcd --initial-cluster=${NAMES.map((each) => `${each}=http://${each}:2380`).join()}`,
-      `--listen-client-urls=http://0.0.0.0:2379 --advertise-client-urls=http://${name}:2379`,
-      `--listen-peer-urls=http://0.0.0.0:2380 --initial-advertise-peer-urls=http://${name}:2380`,
-    ].join(' '),
-    volumes: [`./volumes/${name}:/etcd`],
-  });
-  const three = Object.fromEntries(NAMES.map((name) => [name, memberOf(name)]));
+  const three = threeMembers();
   const publishing = { etcd: { ...ETCD_BY_FLAGS, ports: ['2379:2379', '2380:2380'] } };
 
   test.for([
@@ -224,15 +214,6 @@ describe('on the host', () => {
     );
     await project.start();
     expect(await project.etcdctl(GET)).toBe('saved');
-  });
-
-  test('the plan rebuilds three containers without quorum from the newest disk', async () => {
-    await using project = new Project(host, 'quorum');
-    await startWithBackup(project, three);
-    await project.sh('docker compose kill second third');
-    const plan = await project.sh('etcd-warden recover --plan --from ./backups');
-    expect(await project.follow(plan), plan).toEqual([]);
-    expect(await project.etcdctl(GET)).toBe('mistake');
   });
 
   test('the plan for a stopped etcd asks for --data-dir, and then leaves the neighbor alone', async () => {

@@ -23,6 +23,7 @@ export async function soakRecover({ seed: first, minutes, stories }: Options): P
   for (; isDue(seed); seed++) {
     try {
       simulate(seed, outcomes);
+      simulate(seed, outcomes, { verifiesInPlace: true });
       simulatePods(seed, outcomes);
     } catch (error) {
       if (!(error instanceof Violation)) throw error;

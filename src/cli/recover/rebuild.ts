@@ -69,7 +69,7 @@ export async function rebuild(given: Call, decision: RebuildDecision, request: R
 }
 
 export function requestOf(
-  { invocation, context, member }: Pick<Call, 'invocation' | 'context' | 'member'>,
+  { invocation, context, member, ownEtcd }: Pick<Call, 'invocation' | 'context' | 'member' | 'ownEtcd'>,
   needsControlPlane: boolean,
 ): RebuildRequest {
   const controlPlane = {
@@ -87,11 +87,14 @@ export function requestOf(
   const restore = asRestore(invocation);
   const flags = { ...own, ...restore.options, ...forAnyDisk };
   const options = parseRestoreOptions({ ...invocation, options: flags }, context.cluster, stateDir);
+  const configured = etcdFor(invocation.options.etcd, context.cluster, stateDir);
+  const binary = { ...configured, etcd: configured.etcdRequired === true ? configured.etcd : (ownEtcd ?? configured.etcd) };
+  const source = 'member' in options.source ? { ...options.source, member: { ...options.source.member, ...binary } } : options.source;
   return {
-    options: { ...options, owner: options.owner ?? member.owner },
+    options: { ...options, source, owner: options.owner ?? member.owner },
     named,
     applier: {
-      ...etcdFor(invocation.options.etcd, context.cluster, stateDir),
+      ...binary,
       ...salvageOf(restore),
       ...lossPolicyOf('recover', RECOVER_FLAGS, invocation),
     },

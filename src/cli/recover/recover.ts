@@ -1,5 +1,4 @@
 /** Implements `recover`: finds this host's member and the stores, then shows, confirms and runs what is decided for them. */
-import { clusterIdsOf } from '../../catalog/generations/cluster-ids.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { ERRORS, refused, usageError, WardenError } from '../../errors.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
@@ -10,6 +9,7 @@ import { listInstances } from '../../platform/instances/list.ts';
 import { explainAbsentEtcd } from '../../platform/instances/distributions.ts';
 import { NeedsManualSteps } from '../../platform/manual-steps.ts';
 import { hasConfiguredStore } from '../../recover/context.ts';
+import type { Plan } from '../../recover/decide/decide.ts';
 import { joinHostOf } from '../../recover/decide/join.ts';
 import { findUndeclared } from '../../recover/decide/quorum.ts';
 import type { Command, CommandMode, JoinDecision, NothingToDo, RepairDecision, UndoDecision } from '../../recover/decide/types.ts';
@@ -18,7 +18,7 @@ import { serviceOf } from '../../recover/host/service.ts';
 import { describeWritesLeftBehind } from '../../recover/repair.ts';
 import { cleanUpSteps, finishedNotes, finishedRebuildOf, rerunWarnings } from '../../recover/next-steps.ts';
 import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
-import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
+import { findHost, type HostRequest, NO_OPERATOR, requireOperator, withHost } from '../../recover/run/host.ts';
 import { type PreparedJoin, prepareJoin } from '../../recover/run/join.ts';
 import { prepareRepair } from '../../recover/run/perform.ts';
 import { checkOldLogins, prepareStart, prepareUndo, readBumpConsent, readWaysFurtherBack, stepsAfterUndo } from '../../recover/run/undo.ts';
@@ -50,6 +50,7 @@ import {
   withReachableStores,
 } from './call.ts';
 import type { RecoverInvocation } from './flags.ts';
+import { hasOperator, hostRequestOf } from './host-request.ts';
 import { planRecovery } from './plan.ts';
 import { healthJson, healthText, rebuild, requestOf, resume } from './rebuild.ts';
 
@@ -63,8 +64,14 @@ export async function recover(invocation: RecoverInvocation): Promise<CommandRes
   if (options.plan === true) return planRecovery(invocation);
   if (options.statefulset !== undefined) return (await import('./statefulset/recover.ts')).recoverStatefulSet(invocation);
   const platform = options.platform?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform ?? 'auto';
-  if (options.manifest !== undefined || !['auto', 'kubeadm', 'systemd'].includes(platform))
-    return printPlan(invocation, `the platform is ${options.manifest === undefined ? platform : 'a StatefulSet'}`);
+  if (options.manifest !== undefined || !['auto', 'kubeadm', 'systemd', 'docker', 'plain'].includes(platform))
+    return printPlan(
+      invocation,
+      options.manifest === undefined && platform !== 'statefulset'
+        ? `\`recover\` cannot work on ${platform}`
+        : '`recover` needs --statefulset for etcd in pods',
+    );
+  if (platform === 'plain' && !hasOperator(invocation)) return printPlan(invocation, NO_OPERATOR);
   const warn = (message: string): void => printNote(output, message, 'warning');
   return withReachableStores(invocation, warn, (settings, backups) =>
     onHost(invocation, settings, backups).catch((error: unknown) => {
@@ -77,7 +84,7 @@ function refuseMisplacedFlags({ options }: RecoverInvocation): void {
   const forPods = firstGiven(options, ['context', 'export']);
   if (forPods !== undefined && options.statefulset === undefined) throw usageError(`${forPods} also needs --statefulset`);
   if (options.plan !== true) {
-    const forPlans = firstGiven(options, ['initialClusterToken', 'initialAdvertisePeerUrls', 'attempt']);
+    const forPlans = firstGiven(options, ['initialClusterToken', 'attempt']);
     if (forPlans !== undefined) throw usageError(`${forPlans} also needs --plan`);
     return;
   }
@@ -115,27 +122,15 @@ function undoneClusterOf({ options, arguments: [id] }: RecoverInvocation): strin
 }
 
 async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, backups: Backups): Promise<CommandResult> {
-  const { options, loaded, context } = invocation;
+  const { options, context } = invocation;
   const { signal } = context;
-  const hasFile = loaded.config.file !== undefined;
-  const hasDefaultEndpoints = !hasFile && loaded.origins[`clusters.${loaded.selected.cluster ?? 'default'}.endpoints`]?.kind === 'default';
-  const request: HostRequest = {
-    wanted: {
-      name: options.member,
-      dataDir: options.dataDir,
-      clusterIds: backups.catalog && clusterIdsOf(backups.catalog),
-      endpoints: loaded.hasConnection ? settings.endpoints : [],
-    },
-    mayBuildControlPlane: options.join === undefined && options.platform?.toLowerCase() !== 'systemd',
-    settings,
-    given: { connection: loaded.hasConnection, endpoints: loaded.hasConnection && !hasDefaultEndpoints, configFile: hasFile },
-  };
-  const host = await findHost(request, signal);
+  const request = hostRequestOf(invocation, settings, backups);
+  const host = await findHost(request, context);
   if (host.kind === 'unmanaged') return printPlan(invocation, host.reason);
   const opened = { invocation, context: await openContext(invocation, host.cluster, backups), stepProgress: stepProgressOf(invocation) };
-  return withHost(host, { dryRun: options.dryRun === true, signal }, async (found) => {
+  return withHost(host, { dryRun: options.dryRun === true, isUndo: options.undo === true, signal }, async (found) => {
     try {
-      return await planAndRun({ ...opened, ...found }, host);
+      return await planAndRun({ ...opened, ...found }, host, request);
     } catch (error) {
       // A repeated command may no longer fit the new cluster, for example in its --lost.
       const isRejected = error instanceof WardenError && (error.code === 'usage' || error.code === 'refused');
@@ -150,7 +145,11 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, ba
  * Decides what this host needs, and runs it. A repair replaces this member in a cluster that has a quorum. A rebuild
  * starts a new cluster from this host, which the other hosts then join.
  */
-async function planAndRun(given: Omit<Call, 'readings'>, host: Pick<PlanRequest, 'instance' | 'controlPlane'>): Promise<CommandResult> {
+async function planAndRun(
+  given: Omit<Call, 'readings'>,
+  host: Pick<PlanRequest, 'instance' | 'controlPlane'>,
+  hostRequest: HostRequest,
+): Promise<CommandResult> {
   const { invocation, context, member, journal } = given;
   const { options } = invocation;
   const asked = modeOf(invocation);
@@ -159,7 +158,8 @@ async function planAndRun(given: Omit<Call, 'readings'>, host: Pick<PlanRequest,
   const undone = undoneClusterOf(invocation);
   const named = undone === undefined ? namedSourceOf(invocation) : '';
   const command: Command = { ...asked, named, undone, lost: options.lost ?? [], survivors };
-  const request: PlanRequest = { ...host, command, member, journal, rebuild: rebuildRequest, degraded: options.degraded === true };
+  const check = (plan: Plan): void => requireOperator(member, plan, hostRequest);
+  const request: PlanRequest = { ...host, check, command, member, journal, rebuild: rebuildRequest, degraded: options.degraded === true };
 
   const { plan, readings } = await planRun(request, context);
   const call: Call = { ...given, readings };
@@ -214,9 +214,8 @@ async function refuseHostWithoutEtcd(invocation: RecoverInvocation, { code }: Wa
 }
 
 /** On other platforms, the refusal comes with the plan. */
-async function printPlan(invocation: RecoverInvocation, reason: string): Promise<CommandResult> {
+async function printPlan(invocation: RecoverInvocation, message: string): Promise<CommandResult> {
   const { options } = invocation;
-  const message = `\`recover\` works on kubeadm, on systemd and with --statefulset, and ${reason}`;
   if (options.join !== undefined || options.undo === true) throw withPlanHint(new NeedsManualSteps(message), invocation);
   const { json, text } = await planRecovery(invocation).catch(async (error: unknown) => {
     if (!(error instanceof WardenError) || error.code === 'interrupted') throw error;
@@ -225,7 +224,7 @@ async function printPlan(invocation: RecoverInvocation, reason: string): Promise
   });
   return {
     exitCode: ERRORS.refused.exit,
-    json: { action: 'plan', outcome: 'by-hand', reason, restorePlan: json },
+    json: { action: 'plan', outcome: 'by-hand', reason: message, restorePlan: json },
     text: [text, '', `NOTHING WAS CHANGED: ${message}. Follow the plan above.`],
   };
 }

@@ -10,6 +10,7 @@ import { asError } from '../../errors.ts';
 import { compareNames, orUndefined, tryParseJson } from '../../util/values.ts';
 import { readOwnAddresses } from '../../util/own-addresses.ts';
 import { abortAfter, raceTimeout } from '../../util/timeouts.ts';
+import { aliasLookup } from '../../util/net/host-aliases.ts';
 import { withoutLogin } from '../client/access.ts';
 import { isLoopback, parseEndpoint } from '../transport/endpoint.ts';
 import type { ClusterAccess, ListedMember, NewMember } from '../types.ts';
@@ -229,6 +230,7 @@ export function probePort(url: string, signal: AbortSignal, timeoutMs = PORT_PRO
   const socket = connect({
     host,
     port,
+    ...aliasLookup(),
     signal: abortAfter(timeoutMs, signal),
     autoSelectFamilyAttemptTimeout: Math.ceil(timeoutMs / 2),
   });

@@ -11,7 +11,7 @@ import { abortable, explainCall, interruption } from '../client/call-errors.ts';
 import { callUnary, type Codec, COMMON_OPTIONS, exchangeOnStream, type StreamExchange } from '../transport/channel.ts';
 import { RANGE_PAGE, STATUS } from '../transport/codecs.ts';
 import { type Credentials, credentialsOf } from '../client/credentials.ts';
-import { type Endpoint, hostAndPort } from '../transport/endpoint.ts';
+import type { Endpoint } from '../transport/endpoint.ts';
 import { failure } from '../transport/http2-call.ts';
 import { hex } from '../ids.ts';
 import { type ReportedIdentity, type Identity, OTHER_CLUSTER_HINT } from '../cluster/cluster-selection.ts';
@@ -19,6 +19,7 @@ import { identityOf } from '../client/member-client.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../types.ts';
 import { parseHeader } from '../transport/watch-parser.ts';
+import { grpcTargetOf } from '../transport/alias-resolver.ts';
 
 /** Calls to one member. They all share the deadline of the attempt. */
 export interface Attempt {
@@ -187,7 +188,7 @@ export class EndpointLink {
       context === undefined
         ? grpcCredentials.createInsecure()
         : grpcCredentials.createFromSecureContext(context, tls.verification(this.endpoint));
-    const client = new Client(hostAndPort(this.endpoint), secured, {
+    const client = new Client(grpcTargetOf(this.endpoint), secured, {
       ...COMMON_OPTIONS,
       'grpc.max_receive_message_length': this.#maxReplyBytes,
       ...(secure ? tls.channelOptions(this.endpoint) : {}),

@@ -2,7 +2,8 @@
 import { type ChannelOptions, Client, connectivityState, credentials, Metadata } from '@grpc/grpc-js';
 import type { SecureContext } from 'node:tls';
 import { asError } from '../../errors.ts';
-import { type Endpoint, hostAndPort } from './endpoint.ts';
+import { grpcTargetOf } from './alias-resolver.ts';
+import type { Endpoint } from './endpoint.ts';
 import { ConnectionError } from '../error-causes.ts';
 import type { TlsMaterial } from './tls.ts';
 
@@ -64,7 +65,7 @@ export class Channel {
   /** Creates a new client if the TLS files have changed. Calls in flight on the old client continue. */
   #currentClient(): Client {
     if (!this.#endpoint.secure) {
-      this.#client ??= new Client(hostAndPort(this.#endpoint), credentials.createInsecure(), { ...COMMON_OPTIONS, ...this.#options });
+      this.#client ??= new Client(grpcTargetOf(this.#endpoint), credentials.createInsecure(), { ...COMMON_OPTIONS, ...this.#options });
       return this.#client;
     }
     const context = this.#tls.context();
@@ -72,7 +73,7 @@ export class Channel {
       this.#client?.close();
       this.#context = context;
       const secured = credentials.createFromSecureContext(context, this.#tls.verification(this.#endpoint));
-      this.#client = new Client(hostAndPort(this.#endpoint), secured, {
+      this.#client = new Client(grpcTargetOf(this.#endpoint), secured, {
         ...COMMON_OPTIONS,
         ...this.#options,
         ...this.#tls.channelOptions(this.#endpoint),

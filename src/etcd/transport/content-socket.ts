@@ -8,6 +8,7 @@ import { connect as connectTls } from 'node:tls';
 import { asError } from '../../errors.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { TlsMaterial } from './tls.ts';
+import { aliasLookup } from '../../util/net/host-aliases.ts';
 
 /** Three buffers of this size are used in rotation. They fit in the CPU cache. */
 const BUFFER_BYTES = 256 * 1024;
@@ -196,7 +197,7 @@ class ReadBufferPool {
 
 function open(endpoint: Endpoint, tls: TlsMaterial, onread: OnReadOpts): Socket {
   const { host, port, secure } = endpoint;
-  const options = { host, port, onread };
+  const options = { host, port, onread, ...aliasLookup() };
   if (!secure) return connectTcp({ ...options, noDelay: true });
   const name = isIP(host) === 0 ? { servername: host } : {};
   return connectTls({ ...options, ...name, ...tls.connectOptions(endpoint), ALPNProtocols: ['h2'] }).setNoDelay(true);

@@ -10,7 +10,7 @@ import type { Member } from '../../etcd/types.ts';
 import { serviceCommands } from '../../platform/platform-table.ts';
 import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
-import { membershipChanges } from '../../platform/service/settings-text.ts';
+import { joinChanges, membershipChanges } from '../../platform/service/settings-text.ts';
 import { startWatched } from '../../platform/service/start.ts';
 import { Block, type Command, lineOf, type Note, screenLinesOf } from '../../step.ts';
 import { pushAll } from '../../util/values.ts';
@@ -231,20 +231,22 @@ async function start(step: Extract<Step, { member: Member }>, name: string, stat
     return waitForNextStep(step, name, run, () => `waiting until etcd on ${name} is started`);
   }
   const notes: string[] = [];
+  const takesSettings = manager.takesSettingsAtStart === true;
   let running = await manager.isStarted(signal);
   // systemd or an operator started etcd too early: with these settings it exits repeatedly and never joins.
   if (running && state.data?.data === 'none' && (await findSettingsProblems(settings, manager, signal)).length > 0) {
     await manager.stop(signal);
     running = false;
   }
-  if (!running) {
+  if (!running && !takesSettings) {
     pushAll(notes, await configure(settings, manager, run));
     crashPoint('after-edit');
     await waitUntilConfigured(settings, manager, run);
   }
   context.progress({ step: 'start', subject: name, message: `starting ${manager.name}` });
   if (run.dataPaths !== undefined) await manager.createDirectories?.(run.dataPaths, signal);
-  run.runState.findStartFailure = await startWatched(manager, signal);
+  const changes = takesSettings ? joinChanges(settings.peerUrls, settings.initialCluster, await manager.readLaunch(signal)) : undefined;
+  run.runState.findStartFailure = await startWatched(manager, signal, changes);
   crashPoint('after-start');
   return [...notes, ...(await waitForNextStep(step, name, run, () => `waiting until ${name} joins`))];
 }

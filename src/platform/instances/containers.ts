@@ -28,6 +28,10 @@ export async function listContainers(root: string): Promise<FoundDefinition[]> {
   return found;
 }
 
+export async function findContainer(name: string, root = '/'): Promise<ContainerFiles | undefined> {
+  return (await readContainerFiles(root)).find((each) => each.name === name);
+}
+
 export function definitionOf(name: string): Pick<FoundDefinition, 'platform' | 'label' | 'unit'> {
   return { platform: 'docker', label: `the container ${name}`, unit: name };
 }

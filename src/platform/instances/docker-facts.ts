@@ -91,7 +91,7 @@ export async function findHostUrl(urls: readonly string[], signal: AbortSignal):
 }
 
 /** Returns a listener that accepts connections from outside the container. */
-function outerListenerOf({ listenClientUrls }: Launch): URL | undefined {
+export function outerListenerOf({ listenClientUrls }: Launch): URL | undefined {
   const urls = listenClientUrls.filter((url) => url.startsWith('http')).flatMap((url) => URL.parse(url) ?? []);
   return urls.find(({ hostname }) => !/^(?:localhost$|127\.|\[::1\])/.test(hostname));
 }

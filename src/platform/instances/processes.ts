@@ -85,7 +85,9 @@ async function withOpenFiles(launch: Launch, files: readonly string[], view: Fil
   const log = files.find((path) => path.endsWith('.wal'));
   if (database === undefined || log === undefined) return launch;
   const data = database.slice(0, -DATABASE.length);
-  const open = { ...launch, ...directoriesIn(view, data, dirname(log) === join(data, 'member', 'wal') ? undefined : dirname(log)) };
+  // etcd creates its first WAL file in DIRECTORY.tmp, and then renames that directory.
+  const wal = dirname(log).replace(/\.tmp$/, '');
+  const open = { ...launch, ...directoriesIn(view, data, wal === join(data, 'member', 'wal') ? undefined : wal) };
   return (await haveSameDirectories(launch, open, root)) ? launch : open;
 }
 

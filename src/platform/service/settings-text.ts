@@ -49,6 +49,16 @@ export function membershipChanges(peerUrls: readonly string[], initialCluster: s
   ].filter((change) => !isApplied(used, change));
 }
 
+/** Like {@link membershipChanges}, but keeps the two settings of a join even if they seem to be set already. */
+export function joinChanges(peerUrls: readonly string[], initialCluster: string, used: UsedSettings): SettingChange[] {
+  const wanted = [
+    { flag: 'initial-cluster', value: initialCluster },
+    { flag: 'initial-cluster-state', value: 'existing' },
+  ];
+  const others = membershipChanges(peerUrls, initialCluster, used).filter(({ flag }) => wanted.every((each) => each.flag !== flag));
+  return [...wanted, ...others];
+}
+
 /** Compares comma-separated lists in any order. */
 export function isSameList(left: string, right: string): boolean {
   const itemsOf = (list: string): string[] => list.match(/[^\s,]+/g)?.toSorted() ?? [];

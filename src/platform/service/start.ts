@@ -7,7 +7,9 @@ import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { AGAIN, poll, wait } from '../../util/waiting.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';
+import { aliasLookup } from '../../util/net/host-aliases.ts';
 import { type UsedSettings, settingOf } from '../settings.ts';
+import type { SettingChange } from './settings-text.ts';
 import type { EtcdService } from './types.ts';
 
 /** etcd reads its entire database before it serves. */
@@ -23,9 +25,9 @@ const GREETING = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\u0004\0\0\0\0\0';
 export type StartWatch = (signal: AbortSignal) => Promise<WardenError | undefined>;
 
 /** Also accepts an etcd that is running already. Returns before etcd serves clients. */
-export async function startWatched(service: EtcdService, signal: AbortSignal): Promise<StartWatch> {
+export async function startWatched(service: EtcdService, signal: AbortSignal, changes?: readonly SettingChange[]): Promise<StartWatch> {
   const sinceMs = Date.now();
-  await service.start(signal);
+  await service.start(signal, changes);
   let polledMs = performance.now();
   return async (inner) => {
     if (performance.now() - polledMs < EXIT_POLL_MS) return undefined;
@@ -34,8 +36,9 @@ export async function startWatched(service: EtcdService, signal: AbortSignal): P
     if (exit === undefined) return findMismatch(service, inner);
     await wait(LOG_DELAY_MS, inner);
     const reason = lastRunOf(await service.readLog(inner, sinceMs)).exit?.text;
+    const { log } = service.commands;
     return new WardenError('surprise', `${service.name} ${exit}${reason === undefined ? '' : `: ${reason}`}`, {
-      hint: `fix that (\`${service.commands.log}\` shows its log), then run the same command again`,
+      hint: `fix that (${log === undefined ? 'see' : `\`${log}\` shows`} its log), then run the same command again`,
     });
   };
 }
@@ -59,9 +62,7 @@ export async function waitUntilServing(service: EtcdService, url: string, findFa
     if (failure !== undefined) throw failure;
     if (isUp) return;
     if (isOverdue()) {
-      // Only a static pod can lack a log.
-      const hasLog = (await service.readLog(signal)).length > 0;
-      const log = hasLog ? `read its log with \`${service.commands.log}\`` : 'it has not started: read `journalctl -u kubelet`';
+      const log = await findLogAdvice(service, signal);
       throw new WardenError('timeout', `${service.name} does not respond at ${url} after ${formatDurationShort(START_TIMEOUT_MS)}`, {
         hint: `${log}, then run the same command again`,
       });
@@ -70,17 +71,28 @@ export async function waitUntilServing(service: EtcdService, url: string, findFa
   });
 }
 
+async function findLogAdvice(service: EtcdService, signal: AbortSignal): Promise<string> {
+  if (service.commands.log === undefined) return 'read its log';
+  // Only a static pod can lack a log.
+  const hasLog = (await service.readLog(signal)).length > 0;
+  return hasLog ? `read its log with \`${service.commands.log}\`` : 'it has not started: read `journalctl -u kubelet`';
+}
+
 /** An open port proves nothing, because etcd listens before it reads its data. This sends no credentials, and trusts no response. */
 export function isServing(url: string, signal: AbortSignal): Promise<boolean> {
   const { host, port, secure } = parseEndpoint(url, false);
   const { promise, resolve } = Promise.withResolvers<boolean>();
-  const options = { host, port, signal: abortAfter(EXIT_POLL_MS, signal) };
+  const options = { host, port, ...aliasLookup(), signal: abortAfter(EXIT_POLL_MS, signal) };
   const socket = secure ? connectTls({ ...options, rejectUnauthorized: false }) : connect(options, () => socket.write(GREETING));
   socket.once(secure ? 'secureConnect' : 'data', () => resolve(true));
   // A TLS alert, as for the missing client certificate, is a response too.
   socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => resolve(code.startsWith('ERR_SSL_')));
   socket.once('close', () => resolve(false));
   return promise.finally(() => socket.destroy());
+}
+
+export function listenPeerUrlsOf(used: UsedSettings): string[] {
+  return (settingOf(used, 'listen-peer-urls') ?? 'http://localhost:2380').split(',').filter((url) => /^https?:/.test(url));
 }
 
 /** The advertised URL may lead through a proxy. */

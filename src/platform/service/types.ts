@@ -8,7 +8,9 @@ export interface EtcdService {
   /** Such as `etcd.service`. */
   readonly name: string;
   /** What an operator would run instead. */
-  readonly commands: { readonly stop: Command; readonly start: Command; readonly log: string };
+  readonly commands: { readonly stop: Command; readonly start: Command; readonly log: string | undefined };
+  /** Only an operator can change its settings. So it has no edits, and `start` is given the changes. */
+  readonly takesSettingsAtStart?: true;
   /** Returns why this user cannot stop etcd. Changes nothing. */
   findObstacle(signal: AbortSignal): Promise<string | undefined>;
   /** Whether etcd is supposed to run, even if it crashes. */
@@ -38,7 +40,7 @@ export interface EtcdService {
   /** Returns when the process has exited. It also holds etcd, unless the stop is brief. */
   stop(signal: AbortSignal, options?: { readonly isBrief: boolean }): Promise<void>;
   /** Ends the hold, and also starts the units that its own `stop` took down. Returns before etcd serves clients. */
-  start(signal: AbortSignal): Promise<void>;
+  start(signal: AbortSignal, changes?: readonly SettingChange[]): Promise<void>;
   /**
    * Tells whether a start has failed, even if the service manager keeps trying.
    * @param sinceMs the time of that start, in epoch milliseconds

@@ -26,7 +26,8 @@ import type { Account, BinaryFacts, DirectoryFacts, ListenerFacts, StartFacts, S
 const DISK_TIMEOUT_MS = 20_000;
 
 /** @throws WardenError `disk-failed` if a disk of etcd hangs */
-export async function readStartFacts({ platform, label, unit, next }: StartSubject, now: Date, signal: AbortSignal): Promise<StartFacts> {
+export async function readStartFacts(given: StartSubject, now: Date, signal: AbortSignal): Promise<StartFacts> {
+  const { platform, label, unit, next, hasOwnNetwork } = given;
   const subject = { platform, label, unit, next };
   const service = platform === 'systemd' && unit !== undefined ? await readUnitFacts(`${unit}.service`, signal) : undefined;
   const { dataDir, walDir, image } = next;
@@ -44,7 +45,7 @@ export async function readStartFacts({ platform, label, unit, next }: StartSubje
   const [binary, directories, listeners, tlsFiles] = await Promise.all([
     service === undefined ? undefined : probeBinary(next, account, signal),
     Promise.all([...read('data', dataDir), ...read('wal', walDir)]),
-    readListenerFacts(subject, signal),
+    hasOwnNetwork === true ? [] : readListenerFacts(subject, signal),
     readTlsFileFacts(next, account, signal),
   ]);
   return { ...subject, nowMs: now.getTime(), service, binary, directories, listeners, tlsFiles };

@@ -6,6 +6,8 @@ import type { Definition, Launch } from '../instances/types.ts';
 export interface StartSubject extends Pick<Definition, 'platform' | 'label'> {
   readonly unit?: string | undefined;
   readonly next: Launch;
+  /** It listens in a network namespace of its own, so this host's ports and addresses say nothing. */
+  readonly hasOwnNetwork?: boolean | undefined;
 }
 
 export interface StartFacts extends StartSubject {

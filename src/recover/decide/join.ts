@@ -20,6 +20,8 @@ export function joinStartOf(journal: PastRun | undefined, joinHost: string): Joi
   if (run === undefined || !isHalfway(run)) return 'new';
   if (run.mode === 'join' || run.rebuild.controlPlane !== undefined) return unfinishedRefusal(run);
   if (run.mayHaveServed !== true) return 'take-back';
+  // The stores name a cluster that lacks its own record so far. Nothing could join it, if this run were dropped.
+  if (run.rebuild.verifiesInPlace === true && !run.done.includes('check')) return unfinishedRefusal(run);
   // Until it has stopped etcd, an undo has moved no data, and a later recovery can still rule it out.
   return isTakenBack(run) ? unfinishedRefusal(run) : 'new';
 }

@@ -8,11 +8,14 @@ export interface HostShape {
   readonly pods: readonly string[];
   readonly units?: readonly string[];
   readonly dependents: readonly string[];
+  /** Set if only an operator can change etcd's settings. */
+  readonly operated?: object | undefined;
 }
 
 export const STORE_STEPS = ['publish', 'backup'] as const;
 
-export function rebuildOrder(host: HostShape, { clusters, controlPlane }: Omit<ConfirmedRebuild, 'lost'>): RebuildStepName[] {
+export function rebuildOrder(host: HostShape, rebuild: Omit<ConfirmedRebuild, 'lost'>): RebuildStepName[] {
+  const { clusters, controlPlane, verifiesInPlace = false } = rebuild;
   const stops = controlPlane?.isNewHost !== true || (controlPlane.leftovers ?? []).length > 0;
   return [
     ...only(othersOf(clusters).length > 0, WAITING_STEP),
@@ -20,9 +23,10 @@ export function rebuildOrder(host: HostShape, { clusters, controlPlane }: Omit<C
     ...only(stops, 'stop-etcd'),
     ...only(controlPlane !== undefined, 'control-plane'),
     'restore',
-    'configure',
-    'check',
+    ...only(host.operated === undefined, 'configure'),
+    ...only(!verifiesInPlace, 'check'),
     'start-etcd',
+    ...only(verifiesInPlace, 'check'),
     ...only(hasClients(host), 'start-clients'),
     RECORD_STEP,
     ...only(hasApiServer(host), 'restart-kubelet'),

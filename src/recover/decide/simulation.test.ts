@@ -24,3 +24,9 @@ test('whatever fails and whatever operators type, one cluster is writable, no wr
   expect(outcomes.get('final cluster')).toBeGreaterThan(STORIES / 3);
   expect(outcomes.get('final cluster after manual work')).toBeGreaterThan(STORIES / 10);
 }, 120_000);
+
+test('the same holds if an operator starts etcd, and its data is verified only afterwards', () => {
+  const outcomes = new Map<string, number>();
+  for (let seed = 1; seed <= STORIES / 3; seed++) simulate(seed, outcomes, { verifiesInPlace: true });
+  expect(outcomes.get('final cluster')).toBeGreaterThan(STORIES / 9);
+}, 120_000);

@@ -105,6 +105,8 @@ export interface ConfirmedRebuild {
   readonly survivors?: readonly string[];
   /** The hosts of the members that the source lists, which may have left the cluster since. */
   readonly sourceHosts?: readonly string[];
+  /** No etcd binary can run the new member at a private address, so its data is verified after its start. */
+  readonly verifiesInPlace?: boolean | undefined;
   readonly controlPlane?: { readonly isNewHost: boolean; readonly leftovers?: readonly string[] } | undefined;
 }
 

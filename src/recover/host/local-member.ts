@@ -34,7 +34,7 @@ import { hasStoppedHost } from '../decide/progress.ts';
 import { readJournal } from '../journal.ts';
 import { describePod } from '../kubeadm/manifests.ts';
 import { serviceOf } from './service.ts';
-import type { LocalMember } from './types.ts';
+import type { LocalMember, OperatedMember } from './types.ts';
 
 export interface MemberChoice extends WantedCluster {
   /** From `--member`. */
@@ -53,12 +53,9 @@ export async function chooseInstance(
 ): Promise<EtcdInstance | undefined> {
   const named = await selectNamed(all, { name, dataDir });
   const matched = named.length > 1 ? (await matchInstances(named, wanted, signal)).filter(({ isForeign }) => !isForeign) : [];
-  // A distribution package leaves a unit that was never used.
-  const isUsed = ({ pid, identity, platform }: EtcdInstance): boolean =>
-    pid !== undefined || identity !== undefined || platform !== 'systemd';
   // Halfway through a recovery, the data shows no identity.
   const journals = await Promise.all(
-    named.map(async (each) => (isManaged(each) && named.length > 1 ? readJournal(each).catch(() => undefined) : undefined)),
+    named.map(async (each) => (isRecoverable(each) && named.length > 1 ? readJournal(each).catch(() => undefined) : undefined)),
   );
   const unfinished = named.filter((_, index) => hasStoppedHost(journals[index]));
   const own = matched.map(({ instance }) => instance);
@@ -69,6 +66,11 @@ export async function chooseInstance(
     `${only === undefined ? 'no etcd on this host has that name and data directory' : 'several etcd instances on this host could be meant'}: ${all.map(describeInstance).join('; ')}`,
     'choose one with --member NAME or --data-dir DIRECTORY',
   );
+}
+
+/** A distribution package leaves a unit that was never used. */
+export function isUsed({ pid, identity, platform }: EtcdInstance): boolean {
+  return pid !== undefined || identity !== undefined || platform !== 'systemd';
 }
 
 /** Returns the instances that `--member` and `--data-dir` allow. */
@@ -99,8 +101,14 @@ export async function refuseMaskedUnit(instance: EtcdInstance | undefined, signa
 
 export type ManagedInstance = EtcdInstance & { readonly platform: LocalMember['platform']; readonly unit: string; readonly next: Launch };
 
-export function isManaged(instance: EtcdInstance): instance is ManagedInstance {
-  return ['kubeadm', 'systemd'].includes(instance.platform) && instance.unit !== undefined && instance.next !== undefined;
+export function isRecoverable(instance: EtcdInstance): instance is ManagedInstance {
+  const { platform, unit, next } = instance;
+  return ['kubeadm', 'systemd', 'docker', 'plain'].includes(platform) && unit !== undefined && next !== undefined;
+}
+
+/** Whether `recover` can stop, configure and start it without an operator. */
+export function isManaged(instance: EtcdInstance): boolean {
+  return isRecoverable(instance) && ['kubeadm', 'systemd'].includes(instance.platform);
 }
 
 type Configured = Pick<ClusterConfig, 'endpoints' | 'tls'>;
@@ -110,8 +118,14 @@ function hasTlsFiles({ tls }: Configured): boolean {
 }
 
 /** Chooses the scheme with which the other members can be reached too. */
-export async function findConnection(instance: ManagedInstance, configured: Configured): ReturnType<typeof findLocalConnection> {
-  const next = { ...instance, effective: instance.next };
+export async function findConnection(
+  instance: ManagedInstance,
+  configured: Configured,
+  operated?: OperatedMember,
+): ReturnType<typeof findLocalConnection> {
+  const urls = operated?.network && [operated.network.localUrl];
+  const outside = urls && { pid: undefined, effective: { ...instance.next, listenClientUrls: urls, clientUrls: urls } };
+  const next = { ...instance, effective: instance.next, ...outside };
   const endpoints = configured.endpoints.map((url) => parseEndpoint(url, hasTlsFiles(configured)));
   const isPlain = endpoints.every(({ secure }) => !secure);
   if (isPlain && !endpoints.every(isLoopback)) return findLocalConnection(next, '/', false);
@@ -128,23 +142,30 @@ export function withLocalTls(configured: Configured, { endpoints, ...files }: Lo
   return { endpoints, tls: hasTlsFiles(configured) ? configured.tls : { ...configured.tls, ...files } };
 }
 
-/**
- * @param connection the one that was found on this host, unless the configuration has another
- * @throws WardenError `refused` if the settings are in doubt
- */
+interface Surroundings {
+  readonly all: readonly EtcdInstance[];
+  /** The one that was found on this host, unless the configuration has another. */
+  readonly connection: LocalConnection | undefined;
+  readonly operated: OperatedMember | undefined;
+}
+
+/** @throws WardenError `refused` if the settings are in doubt */
 export async function readLocalMember(
   instance: ManagedInstance,
-  { all, connection }: { readonly all: readonly EtcdInstance[]; readonly connection: LocalConnection | undefined },
+  { all, connection, operated }: Surroundings,
   signal: AbortSignal,
 ): Promise<LocalMember> {
   const { platform, label, unit, next, conflict, identity, pid } = instance;
   if (conflict !== undefined) throw refused(conflict, 'correct the settings, so that they name the directory that holds the data');
   const { name, dataDir, walDir, peerUrls } = next;
-  if (dataDir === undefined || name === undefined || !next.complete || peerUrls.length === 0)
+  // An operator starts etcd with its own settings, so these need not all be known.
+  const isKnown = next.complete || operated !== undefined;
+  if (dataDir === undefined || name === undefined || !isKnown || peerUrls.length === 0)
     throw new NeedsManualSteps(`the settings of ${label} are not fully known${next.unknown === undefined ? '' : `: ${next.unknown}`}`);
-  if (pid !== undefined && (await isInOtherNetwork(pid, '/'))) throw new NeedsManualSteps(`${label} runs in a network of its own`);
+  if (operated === undefined && pid !== undefined && (await isInOtherNetwork(pid, '/')))
+    throw new NeedsManualSteps(`${label} runs in a network of its own`);
   const advertised = next.clientUrls.find((url) => !isLoopback(parseEndpoint(url, false)));
-  const localUrl = connection?.endpoints[0] ?? advertised ?? next.clientUrls[0]!;
+  const localUrl = connection?.endpoints[0] ?? operated?.network?.localUrl ?? advertised ?? next.clientUrls[0]!;
   const hasApiServer = (await findLocalApiServer(all, [instance], next.clientUrls))?.usesThisEtcd === true;
   const manifests = await Promise.all(CONTROL_PLANE.map(locateManifest));
   // An API server may list only the other members.
@@ -165,10 +186,11 @@ export async function readLocalMember(
     localUrl,
     clientUrl: advertised ?? withHostOf(peerUrls[0]!, localUrl),
     hasData: await hasData(dataDir),
-    owner: platform === 'systemd' && !(await exists(dataDir)) ? await readUnitUser(unit, signal) : undefined,
+    owner: platform === 'systemd' && !(await exists(dataDir)) ? await readUnitUser(unit, signal) : operated?.owner,
     etcdVersion: platform === 'systemd' ? await readEtcdVersion(instance, signal) : undefined,
-    ignoresCommonName: !localUrl.startsWith('https:') || !isSet(next, 'client-cert-auth'),
+    ignoresCommonName: !localUrl.startsWith('https:') || (next.complete && !isSet(next, 'client-cert-auth')),
     identity,
+    operated,
     pods: hasApiServer ? CONTROL_PLANE.filter((_, index) => manifests[index] !== undefined) : [],
     units,
     dependents: [...new Set(dependents.flat())].filter((each) => !units.includes(each)),
@@ -218,7 +240,8 @@ export async function checkHost(
   const unstoppable = await Promise.all(services.map((each) => each.findObstacle(signal)));
   const obstacle = unstoppable.find(Boolean) ?? (await findPodsObstacle(member.pods, signal));
   if (obstacle !== undefined) throw new NeedsManualSteps(obstacle, 'fix that');
-  const facts = await readStartFacts({ ...member, next: await service.readLaunch(signal) }, now(), signal);
+  const hasOwnNetwork = member.operated?.network !== undefined;
+  const facts = await readStartFacts({ ...member, hasOwnNetwork, next: await service.readLaunch(signal) }, now(), signal);
   const clients = await Promise.all(
     (member.pods.length === 0 ? [] : API_SERVER_CERTIFICATES).map((path) => readTlsFile('cert-file', path)),
   );

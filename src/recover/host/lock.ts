@@ -9,7 +9,7 @@ import { mkdir, readdir, rename, rm, symlink } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { WardenError } from '../../errors.ts';
-import { isSocketListening, JOURNAL_DIRECTORY } from '../../platform/attempts/journals.ts';
+import { JOURNAL_DIRECTORY } from '../../platform/attempts/journals.ts';
 import { isErrno } from '../../util/errno.ts';
 import type { LocalMember } from './types.ts';
 
@@ -69,9 +69,8 @@ async function moveIntoPlace(candidate: string, lock: string): Promise<void> {
   }
 }
 
-/** Links the socket next to the journal. `doctor` looks for a running recovery there, and a `recover` of another release may hold that path as its lock. */
+/** Links the socket next to the journal. `doctor` looks for a running recovery there. */
 async function announceHolder(socket: string, path: string): Promise<void> {
-  if (await isSocketListening(path)) throw lockedError();
   await rm(path, { force: true });
   await symlink(socket, path);
 }

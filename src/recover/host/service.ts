@@ -6,7 +6,11 @@ import { writeEdit } from '../../data-dir/files.ts';
 import { WardenError } from '../../errors.ts';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import type { LocalService } from '../../member/replace/step-context.ts';
+import { isGeneric } from '../../platform/instances/match.ts';
+import type { Launch } from '../../platform/instances/types.ts';
 import { startUnits, stopUnits } from '../../platform/service/control-plane-units.ts';
+import { containerService } from '../../platform/service/docker.ts';
+import { type Operator, operatorService } from '../../platform/service/operator.ts';
 import { applyEdits, tryEdits } from '../../platform/service/edits.ts';
 import { membershipChanges, type SettingChange } from '../../platform/service/settings-text.ts';
 import { listenPeerUrlOf, startWatched, waitUntilServing } from '../../platform/service/start.ts';
@@ -22,9 +26,18 @@ import type { LocalMember } from './types.ts';
 
 export { START_TIMEOUT_MS } from '../../platform/service/start.ts';
 
-export function serviceOf(member: LocalMember): EtcdService {
-  const { platform, unit, dataDir, pod } = member;
+/** For callers that only read. */
+const NO_OPERATOR: Operator = { print: () => undefined, progress: () => undefined, waitMs: 0 };
+
+/** @param operator needed to stop and start etcd */
+export function serviceOf(member: LocalMember, operator = NO_OPERATOR): EtcdService {
+  const { platform, label, unit, dataDir, pod, operated, etcdVersion } = member;
   if (pod !== undefined) return pod.service;
+  if (operated !== undefined) {
+    const etcd = { label, launch: operated.launch };
+    const service = platform === 'docker' ? containerService(unit, etcd, operator) : operatorService(etcd, operator);
+    return { ...service, readVersion: () => Promise.resolve(etcdVersion) };
+  }
   if (platform === 'systemd') return unitService(unit);
   // Without an API server, a pod stops only with the kubelet.
   return { ...staticPodService(unit, dataDir), findObstacle: (signal) => findPodsObstacle([unit], signal) };
@@ -59,8 +72,9 @@ export async function reloadUnits(member: LocalMember, signal: AbortSignal): Pro
 }
 
 /** @throws WardenError with the last error of etcd */
-export async function startAndWait(member: LocalMember, url: string, signal: AbortSignal): Promise<void> {
-  const service = serviceOf(member);
+export async function startAndWait(member: LocalMember, url: string, context: RecoverContext): Promise<void> {
+  const { signal } = context;
+  const service = serviceOf(member, context);
   await waitUntilServing(service, url, await startWatched(service, signal), signal);
 }
 
@@ -68,15 +82,38 @@ export async function startAndWait(member: LocalMember, url: string, signal: Abo
  * Starts a member that may get no quorum, or whose data may be damaged, and waits until it has loaded its data.
  * @returns why it has exited again
  */
-export async function tryStart(member: LocalMember, signal: AbortSignal): Promise<string | undefined> {
-  const url = listenPeerUrlOf(await serviceOf(member).readLaunch(signal));
+export async function tryStart(member: LocalMember, context: RecoverContext): Promise<string | undefined> {
+  const url = peerPortUrlOf(member, await serviceOf(member).readLaunch(context.signal));
   try {
-    await startAndWait(member, url, signal);
+    await startAndWait(member, url, context);
     return undefined;
   } catch (error) {
     if (error instanceof WardenError && error.code === 'surprise') return error.message;
     throw error;
   }
+}
+
+/** Whether `listen-peer-urls` shows where this host reaches the peer port. */
+export function knowsPeerListener({ operated }: LocalMember): boolean {
+  return operated === undefined || (operated.network === undefined && operated.launch.complete);
+}
+
+/** A container that keeps its peer port to itself has no peers, so its client port responds too. */
+function peerPortUrlOf(member: LocalMember, launch: Launch): string {
+  if (knowsPeerListener(member)) return listenPeerUrlOf(launch);
+  return member.peerUrls.find((url) => member.operated?.network === undefined || !isGeneric(url)) ?? member.localUrl;
+}
+
+/**
+ * Stops an etcd that a supervisor or a reboot has started since its stop. Units and static pods are held instead.
+ * @returns whether it had started
+ */
+export async function stopIfRestarted(member: LocalMember, context: RecoverContext): Promise<boolean> {
+  const service = serviceOf(member, context);
+  if (member.operated === undefined || !(await service.isStarted(context.signal))) return false;
+  context.print(`\n${member.label} was started too early, and has to stop again.`);
+  await service.stop(context.signal);
+  return true;
 }
 
 /** The dependents of a unit stop with it. */
@@ -92,8 +129,8 @@ export async function startClients({ pods, units = [], dependents }: LocalMember
 }
 
 /** Lets a member replacement stop, configure and start the member. */
-export function managerOf(journal: Journal): LocalService {
-  return { ...serviceOf(journal.member), keepOriginal: (path) => keepOriginal(journal, path) };
+export function managerOf(journal: Journal, operator: Operator): LocalService {
+  return { ...serviceOf(journal.member, operator), keepOriginal: (path) => keepOriginal(journal, path) };
 }
 
 /** The member list is not known yet, so this tries a list that differs from any present one. */

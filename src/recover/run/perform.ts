@@ -23,6 +23,8 @@ export interface HostRun {
   readonly member: LocalMember;
   /** Of the last recovery or join on this host. */
   readonly journal: SavedJournal | undefined;
+  /** The binary of a bare process, or a copy of a container's. */
+  readonly ownEtcd?: string | undefined;
   readonly readings: Readings;
   readonly stepProgress: RecoverContext['progress'];
 }

@@ -1,7 +1,8 @@
 /** Runs a temporary etcd process, and explains an unexpected exit. */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants, setPriority } from 'node:os';
+import type { Readable, Writable } from 'node:stream';
 import { WardenError } from '../../errors.ts';
 import { runBinary } from '../../util/run-binary.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
@@ -50,13 +51,20 @@ interface GuardOptions {
   readonly directory?: string;
   /** An operator waits for the child, so it keeps the priority of this process. */
   readonly isUrgent?: boolean;
+  /** The child runs as this user, which needs root. */
+  readonly account?: { readonly uid: number; readonly gid: number };
+  /** The child gets these open files, numbered from {@link FIRST_INHERITED}. */
+  readonly descriptors?: readonly number[];
 }
+
+/** The shell uses descriptor 3 itself. */
+export const FIRST_INHERITED = 4;
 
 export async function startGuarded(
   command: string,
   args: readonly string[],
   pidFile: string,
-  { directory, isUrgent = false }: GuardOptions = {},
+  { directory, isUrgent = false, account, descriptors = [] }: GuardOptions = {},
 ): Promise<GuardedProcess> {
   const niceness = isUrgent ? '0' : '10';
   const child = spawn(SHELL, ['-c', SCRIPT, 'sh', pidFile, niceness, command, ...args], {
@@ -64,8 +72,9 @@ export async function startGuarded(
     // In its own session the child does not receive Ctrl-C. This process stops it in an orderly way.
     detached: true,
     env: minimalEnvironment(),
-    stdio: ['pipe', 'ignore', 'pipe'],
-  });
+    ...account,
+    stdio: ['pipe', 'ignore', 'pipe', 'ignore', ...descriptors],
+  }) as ChildProcessByStdio<Writable, null, Readable>;
   child.stdin.on('error', () => {}); // the shell has already exited
   let output = '';
   child.stderr.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-MAX_OUTPUT_BYTES)));

@@ -54,6 +54,10 @@ export async function findLogEtcd(
 /** Where the images of etcd, Kubernetes, distributions and Bitnami have the binary. */
 const IMAGE_DIRECTORIES = ['/usr/local/bin', '/usr/bin', '/opt/bitnami/etcd/bin'];
 
+export function binaryPathsInImage(binary = 'etcd'): string[] {
+  return isAbsolute(binary) ? [binary] : IMAGE_DIRECTORIES.map((directory) => join(directory, binary));
+}
+
 async function findInInstance(
   instance: EtcdInstance,
   release: string,
@@ -62,7 +66,7 @@ async function findInInstance(
 ): Promise<SuppliedEtcd | string | undefined> {
   const { binary = 'etcd', image } = instance.next ?? {};
   if (image !== undefined) {
-    const paths = isAbsolute(binary) ? [binary] : IMAGE_DIRECTORIES.map((directory) => join(directory, binary));
+    const paths = binaryPathsInImage(binary);
     const use: SuppliedEtcd['use'] = (work, useSignal) => withImageEtcd({ image, paths }, release, work, useSignal, root);
     try {
       return await use(async () => ({ origin: image, use }), signal);
@@ -118,7 +122,7 @@ async function findCompatibleEtcd(
 /** Hardened hosts mount /var/tmp, and sometimes all of /var, with noexec. */
 const PARENTS = [STAGING_PARENT, '/var/lib', '/opt', '/usr/local/lib', '/root'];
 
-async function findExecutableParent(mounts?: readonly Mount[]): Promise<string> {
+export async function findExecutableParent(mounts?: readonly Mount[]): Promise<string> {
   const table = mounts ?? (await readMounts());
   const resolved = await Promise.all(PARENTS.map((parent) => realpath(parent).catch(() => undefined)));
   const usable = resolved.findIndex((path) => path !== undefined && mountOf(path, table)?.rejectsBinaries !== true);

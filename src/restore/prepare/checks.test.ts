@@ -10,7 +10,7 @@ test('data or a WAL on a volume is refused only if that volume has a device', as
   const volume = join(root, 'volumes/etcd');
   mkdirSync(volume, { recursive: true });
   const hintFor = async (dataDir: string, walDir?: string): Promise<string | undefined> =>
-    (await findDeviceVolumeRefusal([{ member: 'm1', dataDir, walDir }], false))?.hint;
+    (await findDeviceVolumeRefusal([{ dataDir, walDir }], false))?.hint;
 
   expect(await hintFor(`${volume}/_data`)).toBeUndefined();
   writeFileSync(join(volume, 'opts.json'), JSON.stringify({ MountDevice: '', Quota: { Size: 1 } }));

@@ -20,7 +20,7 @@ import { chooseBuilder } from '../build/builder.ts';
 import { isConfirmed } from '../build/database/cluster.ts';
 import { type CheckOptions, checkTargets } from '../build/directory/check.ts';
 import { fewerMembersNotes, previousInitialCluster } from '../build/targets.ts';
-import type { BuilderChoice, BuildRequest, BuildTarget, NewCluster } from '../build/types.ts';
+import type { BuilderChoice, BuildRequest, NewCluster } from '../build/types.ts';
 import { type DataVersion, readDataVersions } from '../disk-clusters.ts';
 import { planTargets } from '../locate.ts';
 import { checkRunningMembers, type RunningCheck, type RunningOptions } from '../running-members.ts';
@@ -271,7 +271,7 @@ function refuseRancher({ options, locations }: RestoreDraft): WardenError | unde
 const IN_VOLUME = /^(?<directory>.*\/volumes\/(?<name>[^/]+))\/_data(?:\/|$)/;
 
 /** @param isStoppedFirst whether etcd's container stops before the restore, which unmounts the volume */
-export async function findDeviceVolumeRefusal(targets: readonly BuildTarget[], isStoppedFirst: boolean): Promise<WardenError | undefined> {
+export async function findDeviceVolumeRefusal(targets: readonly DataPaths[], isStoppedFirst: boolean): Promise<WardenError | undefined> {
   for (const path of targets.flatMap(({ dataDir, walDir }) => [dataDir, walDir ?? dataDir])) {
     const { directory, name } = IN_VOLUME.exec(path)?.groups ?? {};
     if (directory === undefined || !(await hasDevice(directory))) continue;

@@ -5,6 +5,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { RequestOptions } from 'node:https';
 import type { TLSSocket } from 'node:tls';
+import { aliasLookup } from './host-aliases.ts';
 
 export interface HttpRequest extends RequestOptions {
   readonly signal: AbortSignal;
@@ -33,7 +34,7 @@ export async function sendRequest(address: string | URL, { maxBytes, body, ...op
   // Importing node:http would load `fetch` too.
   const { request: send } = process.getBuiltinModule(isSecure ? 'node:https' : 'node:http');
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
-  const request = send(url, { agent: false, ...options }, resolve);
+  const request = send(url, { agent: false, ...aliasLookup(), ...options }, resolve);
   request.on('error', reject).end(body);
   try {
     const response = await promise;

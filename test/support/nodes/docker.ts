@@ -43,13 +43,34 @@ export const ETCD_BY_SCRIPT = {
   ports: ['2379:2379'],
 };
 
+/** Returns the services `etcd`, `second` and `third` as one cluster, which only their own network reaches. */
+export function threeMembers(): Record<string, { readonly command: string }> {
+  const names = ['etcd', 'second', 'third'];
+  const serviceOf = (name: string) => ({
+    image: 'etcd',
+    command: [
+      `etcd --name=${name} --data-dir=/etcd --initial-cluster=${names.map((each) => `${each}=http://${each}:2380`).join()}`,
+      `--listen-client-urls=http://0.0.0.0:2379 --advertise-client-urls=http://${name}:2379`,
+      `--listen-peer-urls=http://0.0.0.0:2380 --initial-advertise-peer-urls=http://${name}:2380`,
+    ].join(' '),
+    volumes: [`./volumes/${name}:/etcd`],
+  });
+  return Object.fromEntries(names.map((name) => [name, serviceOf(name)]));
+}
+
 /** Boots a host with Docker, the command `etcd-warden`, and the images `etcd`, `bitnami/etcd` and `etcd-warden`. */
 export async function addDockerHost(site: Site, name = 'docker'): Promise<SystemdHost> {
+  const host = await addHostWithEtcdImages(site, name);
+  await addProductImage(host);
+  return host;
+}
+
+/** Like {@link addDockerHost}, without the image `etcd-warden`, which is slow to build. */
+export async function addHostWithEtcdImages(site: Site, name: string): Promise<SystemdHost> {
   const host = await site.addHost(name);
   await startEngine(host);
   await site.installProduct(host);
   await addEtcdImages(host);
-  await addProductImage(host);
   return host;
 }
 
@@ -131,8 +152,12 @@ export class Project {
 
   /** Writes the file, and starts the services. The named volumes are `data` and `backups`. @param data the definition of the first */
   async up(services: Readonly<Record<string, object>>, data: object = {}): Promise<void> {
-    await this.host.write(`${this.directory}/compose.yaml`, stringify({ services, volumes: { data, backups: {} } }));
+    await this.write(services, data);
     await this.start();
+  }
+
+  write(services: Readonly<Record<string, object>>, data: object = {}): Promise<void> {
+    return this.host.write(`${this.directory}/compose.yaml`, stringify({ services, volumes: { data, backups: {} } }));
   }
 
   async start(): Promise<void> {

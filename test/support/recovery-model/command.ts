@@ -143,7 +143,8 @@ function* execute(
 ): Generator<void, void> {
   const { world, host } = run;
   const { journal: last, data: old } = host;
-  const shape = (journal: ModelJournal) => ({ hasData: journal.old !== undefined, pods: [], dependents: [] });
+  const operated = world.verifiesInPlace ? {} : undefined;
+  const shape = (journal: ModelJournal) => ({ hasData: journal.old !== undefined, pods: [], dependents: [], operated });
   const fresh = () => ({ state: 'running' as const, done: [], wasStopped: hasStoppedHost(host.journal) });
   const earlier = [...(facts.situation ?? run.recorded).successions];
   if (plan.action === 'repair') {
@@ -183,7 +184,8 @@ function* execute(
     const lost = declare(run, plan.undeclared, clusters, operator, plan.action === 'resume');
     checkSource(run, { plan, facts, source });
     if (plan.action === 'rebuild') checkStops(run, plan);
-    const rebuild = { named: facts.command.named, hadQuorum: plan.quorum === 'yes', clusters, running, lost };
+    const { verifiesInPlace } = world;
+    const rebuild = { named: facts.command.named, hadQuorum: plan.quorum === 'yes', clusters, running, lost, verifiesInPlace };
     const journal: ModelRebuild =
       plan.action === 'resume'
         ? (last as ModelRebuild)

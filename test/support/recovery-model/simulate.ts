@@ -44,12 +44,15 @@ interface Typed {
  * @param outcomes counts the decisions and the refusals by their rule
  * @throws Violation with the story
  */
-export function simulate(seed: number, outcomes: Map<string, number>): void {
+export function simulate(seed: number, outcomes: Map<string, number>, { verifiesInPlace = false } = {}): void {
   const random = seeded(seed);
   const size = 1 + random.below(5);
   const seats = Array.from({ length: size }, (_, index) => ({ name: `n${index + 1}`, learner: index > 0 && random.below(8) === 0 }));
   const story = new Story(new World(random, seats), outcomes);
-  story.world.note(`seed ${seed}: ${seats.map(({ name, learner }) => `${name}${learner ? ' (learner)' : ''}`).join(', ')}`);
+  story.world.verifiesInPlace = verifiesInPlace;
+  story.world.note(
+    `seed ${seed}${verifiesInPlace ? ', verified in place' : ''}: ${seats.map(({ name, learner }) => `${name}${learner ? ' (learner)' : ''}`).join(', ')}`,
+  );
   const calm = 2 + random.below(40);
   const worksByHand = story.world.chance(40);
   for (let move = 0; move < MOVES; move++) {

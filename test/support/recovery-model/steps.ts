@@ -44,6 +44,7 @@ export interface Run {
 
 /** After this many polls, a command that waits for another host times out. */
 const MAX_POLLS = 60;
+const OPERATOR_MOVES = 10;
 
 function timeout(hint = ''): WardenError {
   return new WardenError('timeout', 'the other host did not act', {
@@ -88,6 +89,14 @@ function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work 
     yield;
     const members = [{ name: host.name, learner: false, isFirst: true as const }];
     if (host.data?.clusterId !== clusterId) replaceData(host, { ...journal.source, clusterId, index: 1, members, records: [] });
+  } else if (name === 'check' && journal.rebuild.verifiesInPlace === true) {
+    if (!isPublic(host)) yield* startWithoutRival(journal, run);
+    yield;
+    record(journal, run);
+    // A repair may have added members since the start.
+    const group = world.quorumOf(host);
+    if (group !== undefined) world.commit(group, { records: host.data!.records });
+    stopBesideRival(journal, run);
   } else if (name === 'check') {
     host.isPrivate = true;
     yield;
@@ -98,7 +107,7 @@ function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work 
     if (!isPublic(host)) yield* startWithoutRival(journal, run);
     // An operator has started the new member, which supersedes the old clusters all the same.
     if (!world.successors.has(journal.successor!)) endSuperseded(journal, world);
-    record(journal, run);
+    if (name === 'record' || journal.rebuild.verifiesInPlace !== true) record(journal, run);
   } else if (name === 'publish' && isStored) world.store.records.push(...journal.earlier, ...journal.successions);
   else if (name === 'backup' && isStored) {
     world.store.backups.push({ ...host.data! });
@@ -106,7 +115,7 @@ function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work 
   }
 }
 
-function record(journal: ModelRebuild, { world, host }: Run): void {
+function addSuccessions(journal: ModelRebuild, { world, host }: Run): void {
   const { clusters, lost } = journal.rebuild;
   const ids = new Set(clusters.map(({ clusterId }) => clusterId));
   const merged = Array.from(ids, (clusterId) => ({ clusterId, members: allMembersOf(clusters, clusterId) }));
@@ -126,6 +135,11 @@ function record(journal: ModelRebuild, { world, host }: Run): void {
     voters: members.filter(({ learner }) => !learner).length,
   }));
   journal.successions = [...journal.successions, ...added];
+}
+
+function record(journal: ModelRebuild, run: Run): void {
+  const { host } = run;
+  addSuccessions(journal, run);
   const records = mergeSuccessions([...(journal.source?.records ?? []), ...journal.earlier, ...journal.successions]);
   host.data!.records = graphOf(records).familyOf(journal.successor!).records;
   journal.earlier = withRestoredOrigins(journal, journal.earlier, host.data!.records);
@@ -207,7 +221,7 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
       journal.mayHaveServed = true;
       yield;
       host.claim = undefined;
-      return start(host);
+      return journal.rebuild.verifiesInPlace === true ? yield* startThroughOperator(journal, run) : start(host);
     }
     if (journal.mayHaveServed !== true) publish({ withdrawn: true });
     host.claim = undefined;
@@ -215,6 +229,23 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
     const names = gate.members.map(({ name }) => name);
     yield* waitForOthers(journal, names, run);
   }
+}
+
+/** While the operator takes their time, only the store shows this recovery. */
+function* startThroughOperator(journal: ModelRebuild, run: Run): Work {
+  const { world, host } = run;
+  addSuccessions(journal, run);
+  if (run.hasStore && host.reachesStore) world.store.records.push(...journal.earlier, ...journal.successions);
+  for (let moves = world.random.below(OPERATOR_MOVES); moves > 0; moves--) yield;
+  start(host);
+  stopBesideRival(journal, run);
+}
+
+function stopBesideRival(journal: ModelRebuild, run: Run): void {
+  const gate = gateOf(journal, [], NOTHING_RECORDED, run);
+  if (gate.action !== 'refuse' || gate.rule !== 'rival') return;
+  run.host.isHeld = true;
+  throw gate;
 }
 
 /** An undo on a host that is cut off can start a cluster again after it was declared lost. No store shows whether it runs. */
@@ -247,7 +278,10 @@ function checkRivals(starting: Starting, run: Run): void {
 
 function checkRival(id: string, rival: Successor, starting: Starting, { world, host }: Run): void {
   const { journal, reachedStore } = starting;
-  const showsRival = (other: Host): boolean => servesCluster(host, other, id) || (reaches(host, other) && other.claim?.successor === id);
+  // Until its check, a cluster that is verified in place has no record of its recovery.
+  const hasRecord = ({ data }: Host): boolean => !world.verifiesInPlace || data!.records.some(({ successor }) => successor === id);
+  const showsRival = (other: Host): boolean =>
+    (servesCluster(host, other, id) && hasRecord(other)) || (reaches(host, other) && other.claim?.successor === id);
   const isSeen = askedHostsOf(journal, world).some(showsRival);
   const isStored = reachedStore && rival.reachedStore;
   if (!isSeen && hasClaimedLate(id, starting, world)) return;

@@ -118,6 +118,8 @@ export class World {
   readonly declaredBy = new Map<ModelJournal, readonly string[]>();
   /** The conditions of the guarantee hold: declarations are true, and rivals could reach each other or the store. */
   isCovered = true;
+  /** Operators start etcd, and no host has a binary for a private check. So the check and the record follow the start. */
+  verifiesInPlace = false;
   readonly trace: string[] = [];
   #counter = 0;
 

@@ -6,7 +6,7 @@ const NOT_FOR_PLAN = ['degraded', 'new-ca', 'node-name', 'apiserver-advertise-ad
 
 export const definition = defineCommand({
   description:
-    "Brings a cluster back after a disaster. On kubeadm or systemd, run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. For etcd in pods, run it with --statefulset on any host with kubectl. Without a configuration file, name the store with --from. docs/guides/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With --latest, --at, --revision or a SOURCE, it always goes back to that data. SOURCE is a backup ID, `latest`, a time or a snapshot file.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.\nWith --plan, it changes nothing, and prints the manual steps for the same data. That works on every platform.",
+    "Brings a cluster back after a disaster. Run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. It stops and starts etcd under kubeadm, systemd and Docker. Elsewhere it asks you to, which needs a terminal or --timeout. For etcd in pods, run it with --statefulset on any host with kubectl. Without a configuration file, name the store with --from. docs/guides/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With --latest, --at, --revision or a SOURCE, it always goes back to that data. SOURCE is a backup ID, `latest`, a time or a snapshot file.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.\nWith --plan, it changes nothing, and prints the manual steps for the same data. That works on every platform.",
   exitCodes: {
     0: 'the cluster works, or nothing is broken; with --plan: the plan was printed',
     1: 'an error; correct its cause, and run the same command again',
@@ -16,7 +16,7 @@ export const definition = defineCommand({
     11: 'another `recover` is running on this host or StatefulSet',
     12: 'the key for the encrypted backup is missing or wrong',
     13: 'the data is damaged or does not match',
-    14: 'refused, and nothing was changed. On RKE2, k3s and other platforms, it prints the plan',
+    14: 'refused, and nothing was changed. Where it cannot act, as on RKE2 and k3s, it prints the plan',
     130: 'interrupted; the same command continues',
   },
   examples: [

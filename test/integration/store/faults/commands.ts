@@ -71,10 +71,10 @@ export const COMMANDS = {
     codes: { away: 3, unwritable: 0 },
     hasSucceeded: storesCheck('drill'),
   },
-  // Without a service manager, it ends with the plan for a manual recovery.
+  // Without an operator, it ends with the plan.
   recover: {
     ...READS,
-    args: () => ['recover', '--latest', '--platform', 'plain', '--dry-run'],
+    args: () => ['recover', '--latest', '--platform', 'plain'],
     codes: { away: 14, unwritable: 14 },
     codeWithFrom: 14,
     hasSucceeded: printsNewest,

@@ -1,0 +1,68 @@
+/** Turns the flags of `recover` into the search for this host's member. */
+import { newestFor } from '../../catalog/choice.ts';
+import { clusterIdsOf } from '../../catalog/generations/cluster-ids.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
+import type { ListedMember } from '../../etcd/types.ts';
+import type { HostRequest } from '../../recover/run/host.ts';
+import { readMembersOf } from '../../recover/situation.ts';
+import { terminalInput } from '../output/prompt.ts';
+import { parseRestoreOptions } from '../restore/options.ts';
+import { asRestore, type Backups, openContext } from './call.ts';
+import type { RecoverInvocation } from './flags.ts';
+
+/** A dry run waits for nobody. */
+export function hasOperator({ options, context }: RecoverInvocation): boolean {
+  return options.timeout !== undefined || options.dryRun === true || terminalInput(context.signal) !== undefined;
+}
+
+export function hostRequestOf(invocation: RecoverInvocation, settings: ClusterConfig, backups: Backups): HostRequest {
+  const { options, loaded } = invocation;
+  const { catalog } = backups;
+  const hasFile = loaded.config.file !== undefined;
+  const hasDefaultEndpoints = !hasFile && loaded.origins[`clusters.${loaded.selected.cluster ?? 'default'}.endpoints`]?.kind === 'default';
+  const given = { connection: loaded.hasConnection, endpoints: loaded.hasConnection && !hasDefaultEndpoints, configFile: hasFile };
+
+  // In `recover`, these flags also apply to a disk that it chooses itself.
+  const restore = asRestore(invocation);
+  const flags = { ...restore.options, etcd: undefined, salvage: undefined };
+  const { source, dataDir, walDir, directory, platform } = parseRestoreOptions(
+    { ...restore, options: flags },
+    settings,
+    loaded.config.stateDir,
+  );
+  const hasTls = (settings.tls.caFile ?? settings.tls.certFile) !== undefined;
+
+  async function readBackedUpMembers(): Promise<ListedMember[]> {
+    const newest = newestFor('restore', catalog?.backups ?? []);
+    return newest === undefined ? [] : readMembersOf(newest, await openContext(invocation, settings, backups));
+  }
+
+  return {
+    search: {
+      wanted: {
+        name: options.member,
+        dataDir: options.dataDir,
+        clusterIds: catalog && clusterIdsOf(catalog),
+        endpoints: loaded.hasConnection ? settings.endpoints : [],
+      },
+      evidence: { source, dataDir, directory, catalog, access: accessOf(settings), isAssumed: !given.endpoints, printsPlan: false },
+      hints: {
+        name: options.member,
+        dataDir,
+        walDir,
+        peerUrls: options.initialAdvertisePeerUrls?.split(',').map((url) => parseEndpoint(url, false).url) ?? [],
+        endpoints: given.endpoints ? settings.endpoints.map((url) => parseEndpoint(url, hasTls).url) : [],
+        catalog,
+        readBackedUpMembers,
+      },
+      isPlain: platform === 'plain',
+      isUndo: options.undo === true,
+    },
+    hasOperator: hasOperator(invocation),
+    mayBuildControlPlane: options.join === undefined && (platform === 'auto' || platform === 'kubeadm'),
+    settings,
+    given,
+  };
+}
