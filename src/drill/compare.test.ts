@@ -3,7 +3,7 @@ import { boltFile, inMemory } from '../../test/support/database/bolt-file.ts';
 import { seeded } from '../../test/support/random.ts';
 import { randomHistory, recordsOf, type Change } from '../../test/support/database/records.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
-import { sampleRecords } from './compare.ts';
+import { sampleRecords } from './samples.ts';
 
 const signal = new AbortController().signal;
 

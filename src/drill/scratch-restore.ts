@@ -13,8 +13,9 @@ import { buildMembers } from '../restore/build/build.ts';
 import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
 import type { EtcdBinary } from '../restore/build/versions.ts';
 import type { EtcdMinor, RestoreContext, RestoreSource } from '../restore/build/types.ts';
-import { checkOffline, Comparison, sampleRecords } from './compare.ts';
+import { checkOffline, Comparison } from './compare.ts';
 import { type DrillDirectory, makeDrillDirectory } from '../data-dir/drill-directory.ts';
+import { sampleRecords } from './samples.ts';
 import { startServer, type DrillServer } from './scratch-etcd.ts';
 
 export interface ScratchRestoreRequest {

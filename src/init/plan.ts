@@ -28,9 +28,10 @@ import { agreeOnCluster, clusterNamesIn, optionsIn, recordOf } from './config-te
 import { requireResponsiveDisk, resolveLinks } from './directories.ts';
 import { addStoreAccess, readDraft, type Draft, type ExistingFile } from './draft.ts';
 import { addEncryption, checkExistingKey, IDENTITY, type IdentitySource } from './encryption.ts';
+import { chooseEndpoints } from './endpoints.ts';
 import { planRecord } from './etcd-record.ts';
 import { exists, moveAsideCommandOf, type NewFile, readState } from './files.ts';
-import { chooseEndpoints, chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
+import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
 import { addNetworkAccess, readSavedEnvironment, type ServiceAccess } from './network.ts';
 import { clusterFlagsOf, readExistingFile, refuseSecondName, shareKeys, shareStores } from './other-clusters.ts';
 import { isExample } from './packaged-files.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { keysUnitsOf } from './drop-ins.ts';
+import { keysUnitsOf } from './keys-units.ts';
 import { dropInOf } from './units.ts';
 
 const OWN = 'LoadCredential=age-identity:/etc/credstore/etcd-warden.age-identity';

@@ -9,9 +9,9 @@ import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-
 import { readCatalog } from '../catalog/load.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
-import { foreignKind } from './snapshot-file.ts';
 import { isFileReference, openSnapshot } from './open.ts';
 import { streamSnapshot } from './key-directory.ts';
+import { foreignKind } from './other-file-types.ts';
 
 const { signal } = new AbortController();
 const PLAIN = boltFile({ key: [], meta: [] }).bytes;

@@ -7,8 +7,8 @@ import { givenSettings, type UsedSettings, withConfigFile } from '../platform/se
 import { retentionsOf } from './observe/auto-compaction.ts';
 import { plan } from './planner/plan.ts';
 import type { Policy } from './planner/types.ts';
-import { decodeRecord, encodeRecord } from './record.ts';
 import { changesBeforeRound, withChange } from './record-entries.ts';
+import { decodeRecord, encodeRecord } from './record-format.ts';
 
 const REVISIONS_PER_HOUR = 2_000;
 const ROUND_HOURS = 6;

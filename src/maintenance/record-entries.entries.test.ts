@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodeRecord, encodeRecord, MAX_RECORD_BYTES } from './record.ts';
 import type { MaintenanceHistory } from './planner/types.ts';
 import { lastDoneOf, merged, EMPTY_HISTORY, historyOf, withoutEntriesAfter, withChange, type Change } from './record-entries.ts';
+import { decodeRecord, encodeRecord, MAX_RECORD_BYTES } from './record-format.ts';
 
 const T = Date.UTC(2026, 10, 22);
 const defrag = (atMs: number) => ({ atMs, tookMs: 1500, beforeBytes: 3e8, afterBytes: 1e8, inUseBytes: 9e7 });

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { compactTo } from './planner/compaction-target.ts';
 import type { RevisionMark } from './planner/types.ts';
-import { decodeRecord, encodeRecord } from './record.ts';
 import { EMPTY_HISTORY, MAX_MARKS, merged, mergedMarks, withChange, withoutEntriesAfter } from './record-entries.ts';
+import { decodeRecord, encodeRecord } from './record-format.ts';
 
 const MINUTE = 60_000;
 const mark = (minutes: number, revision = minutes): RevisionMark => ({ timeMs: minutes * MINUTE, revision: BigInt(revision) });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { freePorts } from '../../test/support/network/ports.ts';
 import { unknownLaunch } from '../platform/instances/launch.ts';
 import { givenSettings } from '../platform/settings.ts';
-import { findJoinObstacle, type JoinedMember } from './join.ts';
+import { findJoinObstacle, type JoinedMember } from './join-check.ts';
 
 const service = {
   name: 'etcd.service',

@@ -6,7 +6,8 @@ import { loadConfig } from '../config/load/load.ts';
 import { completeCommand } from '../suggest/complete.ts';
 import { configFlagsOf } from '../suggest/config-flags.ts';
 import { publicKeyLine, RAW_KEY_LENGTH } from '../util/ssh-fields.ts';
-import { messageFor, withDoctorFlags } from './send.ts';
+import { withDoctorFlags } from './next-step.ts';
+import { messageFor } from './send.ts';
 import type { Notice } from './types.ts';
 
 const FILE = 'stores: {disk: {type: local, path: /backups}}\nclusters: {prod: {endpoints: [a:1]}}';

@@ -11,7 +11,7 @@ import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import type { Succession } from '../format/succession.ts';
-import { findJoinObstacle, findOlderBinary } from '../member/join.ts';
+import { findJoinObstacle, findOlderBinary } from '../member/join-check.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { findObstacles } from '../member/replace/probe.ts';
 import { formatSurvivorArg, inspectDisk } from '../restore/candidates/collect.ts';

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { withRecovery } from './grace-period.ts';
+import { withRecovery } from './recovery.ts';
 
 const { signal } = new AbortController();
 const NEVER = (): Promise<never> => new Promise(() => {});

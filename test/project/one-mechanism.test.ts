@@ -32,7 +32,6 @@ const MECHANISMS = [
     signs: [/replaceSmallFile\(/, /JSON\.(?:parse|stringify)\(/],
     exceptions: {
       'changes/recorder-state.ts': 'waits for a slow disk, because the file may be the only record of a rollback',
-      'maintenance/record.ts': 'stores the same text in etcd',
       'member/replace/record.ts': 'stores the same text in etcd',
       'disk/stuck-processes.ts': 'reads without an I/O slot, which a hung disk may hold',
     },

@@ -10,7 +10,7 @@ import { silentLogger } from '../../telemetry/logger.ts';
 import { changesDirectory } from '../recorder-state.ts';
 import { deliverChanges } from './leftovers.ts';
 import { encodeRecord, SEGMENT_SCHEMA } from '../segments/frames.ts';
-import { LocalSegment } from './segment-spool.ts';
+import { LocalSegment } from './local-segment.ts';
 
 const HOUR = 60 * 60_000;
 const value = encodeKeyValue({

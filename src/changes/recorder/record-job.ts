@@ -18,8 +18,9 @@ import { requireHeadroom } from '../../disk/free-space.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
+import { AuthMonitor } from './auth-monitor.ts';
 import type { Break } from './revision-chain.ts';
-import { AuthMonitor, Checkpoints, type PredictStall } from './monitors.ts';
+import { Checkpoints, type PredictStall } from './monitors.ts';
 import { Leftovers, openUploads, readInheritedState } from './leftovers.ts';
 import {
   type BackupNeed,

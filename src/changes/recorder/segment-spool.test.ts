@@ -6,7 +6,8 @@ import { removeDirectory, temporaryDirectory } from '../../../test/support/watch
 import { silentLogger as logger } from '../../telemetry/logger.ts';
 import { SEGMENT_SCHEMA } from '../segments/frames.ts';
 import { Leases } from './leases.ts';
-import { LocalSegment, SegmentSpool } from './segment-spool.ts';
+import { LocalSegment } from './local-segment.ts';
+import { SegmentSpool } from './segment-spool.ts';
 import { Uploads } from './uploads.ts';
 import { fixedGate } from '../../../test/support/backups/fixed-gate.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { unwrap } from './entry.ts';
+import { unwrap } from './envelope.ts';
 
 test.each([
   ['Jun 10 08:00:00', '2026-06-10T09:00:00Z', '2026-06-10T08:00:00Z'],

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { clusterOf } from '../../../test/support/maintenance/planner.ts';
 import { EMPTY_PAST } from '../../../test/support/maintenance/plans.ts';
-import { decodeRecord, encodeRecord } from '../record.ts';
 import { withChange } from '../record-entries.ts';
+import { decodeRecord, encodeRecord } from '../record-format.ts';
 import { predictedPauseMs, rateOf } from './defrag-rate.ts';
 import { withRecordSizes } from './live-data.ts';
 import type { ClusterState, MaintenanceHistory } from './types.ts';

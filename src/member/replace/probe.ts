@@ -23,7 +23,7 @@ import { givenSettings } from '../../platform/settings.ts';
 import { initialClusterOfPods, type SidecarPod } from '../../platform/sidecar.ts';
 import { maximum } from '../../util/values.ts';
 import { command } from '../../util/quote.ts';
-import { findJoinObstacle } from '../join.ts';
+import { findJoinObstacle } from '../join-check.ts';
 import { type EditTrial, type Evidence, symptomsOf, symptomsOfLog } from './diagnose.ts';
 import { expectedSettingsOf, subjectOf, validRecord } from './next-step.ts';
 import { type StartConfig, startConfig } from './start-config.ts';

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { memoryScratch } from '../../../test/support/database/history.ts';
-import { BranchCache } from './page-scanner.ts';
+import { BranchCache } from './branch-cache.ts';
 
 const PAGES = Array.from({ length: 100 }, (_, page) => page);
 /** Four of them fill a slab. */

@@ -7,7 +7,7 @@ import type { Step } from '../../step.ts';
 import { listText } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
 import { parseYaml } from '../settings.ts';
-import { withReferences } from '../statefulset/script.ts';
+import { withReferences } from '../statefulset/environment.ts';
 import { unknown } from '../statefulset/unknown-values.ts';
 import { HELD, heldPathOf, manifestPathOf, MANIFESTS } from '../static-pods.ts';
 import { inImage } from './command-line.ts';

@@ -4,7 +4,8 @@ import { usageError } from '../../errors.ts';
 import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { ConfigMap, Container, KubernetesObject, PodSpec, StatefulSet } from '../../kubernetes/objects.ts';
 import { givenSettings, settingOf } from '../settings.ts';
-import { argumentsIn, etcdArgsInScript, isEtcd, type Variables, variablesOf, withReferences } from './script.ts';
+import { type Variables, variablesOf, withReferences } from './environment.ts';
+import { argumentsIn, etcdArgsInScript, isEtcd } from './script.ts';
 import { unknown, unknownIn } from './unknown-values.ts';
 
 export interface EtcdStatefulSet {

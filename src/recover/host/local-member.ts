@@ -8,7 +8,7 @@ import { hasData } from '../../data-dir/data-dir.ts';
 import { exists } from '../../data-dir/files.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { isLoopback, parseEndpoint } from '../../etcd/transport/endpoint.ts';
-import { findOlderBinary } from '../../member/join.ts';
+import { findOlderBinary } from '../../member/join-check.ts';
 import { findLocalApiServer, listControlPlaneUnits } from '../../platform/instances/api-server.ts';
 import { findLocalConnection, listClientUrls, type LocalConnection } from '../../platform/instances/connection.ts';
 import { isInOtherNetwork } from '../../platform/instances/endpoints.ts';

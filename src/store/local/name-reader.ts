@@ -7,7 +7,7 @@ import { basename } from 'node:path';
 import { isId } from '../../format/ids.ts';
 import { dataKey, filesKey, indexKey } from '../../format/object-keys.ts';
 import { mountOf, readMounts } from '../../util/mounts.ts';
-import { LOCAL_TYPES } from './store-state.ts';
+import { LOCAL_TYPES } from './file-system-identity.ts';
 
 /**
  * The result may include names that do not exist, or that do not match.

@@ -13,13 +13,11 @@ import { plural } from '../../util/words.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { registerDisk, withDiskTimeout } from '../../disk/disk-timeout.ts';
+import { createIdentityReader, type IdentityReader, isSameDisk } from './file-system-identity.ts';
 import { resolveRoot, waitForShare } from './root.ts';
 import {
-  createIdentityReader,
   hasEnough,
-  type IdentityReader,
   isManifest,
-  isSameDisk,
   isStandaloneObject,
   type KnownDirectory,
   newestOf,

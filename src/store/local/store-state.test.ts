@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { birthMarkOf, isSameDisk } from './store-state.ts';
+import { birthMarkOf, isSameDisk } from './file-system-identity.ts';
 
 test.each([
   ['is missing', 0n],

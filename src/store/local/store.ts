@@ -20,9 +20,10 @@ import { readDiskSpace, readNearestFreeBytes, requireHeadroom } from '../../disk
 import { resolveObjectPath, removeEmptyDirectories } from './directories.ts';
 import { syncDirectory } from '../../disk/directories.ts';
 import { requireNoStuckProcess } from '../../disk/stuck-processes.ts';
+import { identifyDirectory } from './file-system-identity.ts';
 import { statObject, walkInBatches } from './list.ts';
 import { createNameReader } from './name-reader.ts';
-import { identifyDirectory, openStoreState } from './store-state.ts';
+import { openStoreState } from './store-state.ts';
 import { type DiskReaders, startPresence } from './presence.ts';
 import { readBlocks } from './read.ts';
 import { type Root, startRoot } from './root.ts';

@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { GetBucketLifecycleConfigurationCommand, LifecycleRule } from '@aws-sdk/client-s3';
-import { descendantsOf, findElements, parseXml, type XmlElement } from './query-setting.ts';
+import { descendantsOf, findElements, parseXml, type XmlElement } from './xml.ts';
 
 export interface RuleExtensions {
   /** The rule leaves objects without tags alone if their keys start with one of these. */

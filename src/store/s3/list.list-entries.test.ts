@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { ListObjectsV2Command, ListObjectVersionsCommand, S3Client } from '@aws-sdk/client-s3';
 import { expect, test } from 'vitest';
-import { takeEntries } from './list.ts';
+import { takeEntries } from './list-entries.ts';
 
 function serving(xml: string): S3Client {
   const response = () => ({ statusCode: 200, headers: {}, body: Readable.from([Buffer.from(xml)], { objectMode: false }) });

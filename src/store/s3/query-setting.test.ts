@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { findElements, parseXml } from './query-setting.ts';
+import { findElements, parseXml } from './xml.ts';
 
 const DOCUMENT = '<?xml version="1.0"?>\n<Rules><Rule><Prefix>r&amp;d/&#252;&#xFC; &amp;lt;</Prefix><Days>30</Days></Rule><Rule/></Rules>';
 

@@ -10,7 +10,7 @@ import { CallFault } from '../calls.ts';
 import { validPrefix } from '../keys.ts';
 import type { Versions } from '../types.ts';
 import type { Attempt, Bucket } from './bucket.ts';
-import { takeEntries } from './list.ts';
+import { takeEntries } from './list-entries.ts';
 import { defaultRetentionMs } from './locks.ts';
 
 export function openVersions(bucket: Bucket): Versions {

@@ -6,7 +6,7 @@ import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { changesDirectory, readRecordingState, writeRecordingState } from '../../../src/changes/recorder-state.ts';
 import { readInheritedState } from '../../../src/changes/recorder/leftovers.ts';
-import { LocalSegment } from '../../../src/changes/recorder/segment-spool.ts';
+import { LocalSegment } from '../../../src/changes/recorder/local-segment.ts';
 import { recordChanges } from '../../../src/changes/recorder/record-job.ts';
 import { encodeRecord, SEGMENT_SCHEMA } from '../../../src/changes/segments/frames.ts';
 import { coverage, listSegments } from '../../../src/changes/segments/segments.ts';

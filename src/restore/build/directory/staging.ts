@@ -9,7 +9,7 @@ import { createPrivateDirectory, type PrivateDirectory } from '../../../data-dir
 import { listNames } from '../../../data-dir/set-aside.ts';
 import { removeTree, syncDirectory } from '../../../disk/directories.ts';
 import { isAbandoned, temporaryName } from '../../../disk/temporary-files.ts';
-import { LOCAL_TYPES } from '../../../store/local/store-state.ts';
+import { LOCAL_TYPES } from '../../../store/local/file-system-identity.ts';
 import { maximum } from '../../../util/values.ts';
 import { isErrno } from '../../../util/errno.ts';
 import { visitTree } from '../../../util/held-directory.ts';

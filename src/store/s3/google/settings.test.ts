@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { DAY_MS } from '../../../util/units.ts';
-import { parseXml } from '../query-setting.ts';
+import { parseXml } from '../xml.ts';
 import { deleteRulesOf, expiryOf, removesOldVersions } from './settings.ts';
 
 const NOW = Date.parse('2026-06-01');

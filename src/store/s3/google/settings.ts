@@ -5,7 +5,8 @@ import { DAY_MS } from '../../../util/units.ts';
 import { minimum, orUndefined } from '../../../util/values.ts';
 import type { Expiry, SampleObject } from '../../types.ts';
 import type { Bucket } from '../bucket.ts';
-import { descendantsOf, findElements, parseXml, querySetting, type XmlElement } from '../query-setting.ts';
+import { querySetting } from '../query-setting.ts';
+import { descendantsOf, findElements, parseXml, type XmlElement } from '../xml.ts';
 
 export interface GoogleSettings {
   /** What happens to a deleted object. Soft delete does not count, because it expires automatically. */
