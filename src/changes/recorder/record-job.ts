@@ -20,7 +20,7 @@ import type { Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { AuthMonitor } from './auth-monitor.ts';
 import type { Break } from './revision-chain.ts';
-import { Checkpoints, type PredictStall } from './monitors.ts';
+import { Checkpoints, type PredictStall } from './hash-monitor.ts';
 import { Leftovers, openUploads, readInheritedState } from './leftovers.ts';
 import {
   type BackupNeed,

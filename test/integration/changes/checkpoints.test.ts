@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Checkpoints } from '../../../src/changes/recorder/monitors.ts';
+import { Checkpoints } from '../../../src/changes/recorder/hash-monitor.ts';
 import { readEntries } from '../../../src/changes/segments/frames.ts';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import { predictHashStallMs } from '../../../src/etcd/hashkv/member-hash.ts';
