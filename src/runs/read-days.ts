@@ -12,7 +12,7 @@ import { raceTimeout } from '../util/timeouts.ts';
 import { DAY_MS } from '../util/units.ts';
 import { combineDays, type RunDay, startOfDay } from './day.ts';
 import { dayOf, dayPrefix, endOfBundle, MAX_BUNDLE_BATCHES, readRuns, startOf } from './format.ts';
-import type { ObjectNote, RunRecord } from './history.ts';
+import type { ObjectNote, RunRecord } from './read-record.ts';
 import { type ListedObject, StoredRecord } from './objects.ts';
 import type { Run } from './types.ts';
 

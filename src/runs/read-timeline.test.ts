@@ -11,7 +11,7 @@ import { WardenError } from '../errors.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { daysOverlapping } from './day.ts';
-import { readRecord } from './history.ts';
+import { readRecord } from './read-record.ts';
 import { readTimeline } from './read-timeline.ts';
 import { reportOnRecord } from './report.ts';
 import { tidyRecord } from './tidy.ts';
