@@ -33,7 +33,7 @@ const USAGE = `npm run bench -- NAME
 
   backup                             time and memory of a backup against \`etcdctl snapshot save\`
     [--with no-index,no-proof,unchecked,drain]   also measure these variants
-  restore                            the same for a restore, against \`etcdutl snapshot restore\`
+  restore                            the same for a restore, against \`etcdutl snapshot restore\` with and without \`zstd -d\`
     [--with etcdutl,defragmented,only]
   verify                             the same for a verification, against \`etcdutl snapshot status\`
     [--with again]

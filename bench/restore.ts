@@ -13,6 +13,7 @@ import { type Candidate, compare, type ComparisonOptions, inSequence, selectVari
 import { awsEnvironment, besideOther, measureWarden, s3Flags } from './warden.ts';
 
 const LIMITS = {
+  fromDiskToChain: { goal: 0.5, limit: 1.1 },
   toTool: { goal: 1.0, limit: 1.5 },
   /** Startup and the checks of the host weigh more in a small database. */
   smallToTool: { goal: 1.0, limit: 2.7 },
@@ -30,8 +31,8 @@ const LIMITS = {
 const INITIAL_CLUSTER = ['m1=http://127.0.0.2:2380', 'm2=http://127.0.0.3:2380', 'm3=http://127.0.0.4:2380'].join(',');
 
 /**
- * Compares the default restore of a compressed backup with `etcdutl snapshot restore` of the uncompressed file. A restore
- * from S3 is compared with download, decompression and etcdutl, both on loopback and over a far link.
+ * Compares the default restore of a compressed backup with decompression and `etcdutl snapshot restore`, and with the latter
+ * alone. A restore from S3 is compared with download, decompression and etcdutl, both on loopback and over a far link.
  */
 export async function benchRestore(options: ComparisonOptions): Promise<boolean> {
   let withinLimits = true;
@@ -51,18 +52,28 @@ function compareFromDisk(
   { rounds, variants, other }: ComparisonOptions,
 ): Promise<boolean> {
   const out = join(work, 'out');
-  const outputs = [out, inputs.checks];
+  const file = join(work, 'unpacked.db');
+  const outputs = [out, file, inputs.checks];
   const withFlags = (ratio: Bound, ...flags: string[]): Candidate => ({
     name: ['restore', ...flags].join(' '),
     outputs,
     run: () => restore(inputs.store, join(out, 'ours'), flags),
     limits: { ratio, rssMiB: LIMITS.rssMiB },
   });
+  const baseline = 'zstd -d, etcdutl snapshot restore';
+  const chain = async (): Promise<Run> =>
+    inSequence([
+      await measure(program('zstd'), ['-d', '-q', join(inputs.store, findDataObject(inputs.store)), '-o', file]),
+      await restoreWithEtcdutl(file, out),
+    ]);
+  const toChain = { ...withFlags(LIMITS.fromDiskToChain), name: 'restore, against zstd -d and etcdutl', baseline };
   return compare(
     `restore, ${database}`,
     { name: 'etcdutl snapshot restore', outputs, run: () => restoreWithEtcdutl(inputs.plain, out) },
     [
       ...besideOther(withFlags(database === '170MiB' ? LIMITS.smallToTool : LIMITS.toTool), other),
+      { name: baseline, baseline, outputs, run: chain },
+      toChain,
       ...selectVariants(
         {
           etcdutl: withFlags(Infinity, '--builder', 'etcdutl', '--no-bump'),
@@ -74,6 +85,10 @@ function compareFromDisk(
     ],
     rounds,
   );
+}
+
+function findDataObject(store: string): string {
+  return readdirSync(store, { recursive: true, encoding: 'utf8' }).find((name) => name.endsWith('.db.zst'))!;
 }
 
 function restoreWithEtcdutl(file: string, out: string): Promise<Run> {
@@ -96,7 +111,7 @@ async function compareFromS3(database: Database, { store }: Inputs, work: string
   const copy = (endpoint: string, ...args: string[]): Promise<Run> =>
     measure(program('aws'), ['--endpoint-url', endpoint, 's3', 'cp', '--no-progress', ...args], environment);
   await copy(gateway.endpoint, '--recursive', store, 's3://bench/ours');
-  const object = readdirSync(store, { recursive: true, encoding: 'utf8' }).find((name) => name.endsWith('.db.zst'))!;
+  const object = findDataObject(store);
   const stored = statSync(join(store, object)).size;
   const [file, out] = [join(work, 'fetched.db'), join(work, 'out')];
   function candidatesAt(distance: string, endpoint: string, ratio: Bound, rssMiB: Bound): [Candidate, ...Candidate[]] {
