@@ -95,7 +95,8 @@ describe('three members of 3.6', () => {
     expect(third.proof!.members).toEqual(first.proof!.members);
     const nextDay = await subject.backup({}, inHours(24.5));
     expect(nextDay.proof!.members).toEqual([expect.stringMatching(/^m/), leader]);
-    expect(readManifest(subject.disk, nextDay)).toMatchObject({ proof: nextDay.proof, keyCount: nextDay.keyCount });
+    const scan = { kubernetes: false, mayHavePatroni: false, bumpedHash: expect.any(Number) as number };
+    expect(readManifest(subject.disk, nextDay)).toMatchObject({ proof: nextDay.proof, keyCount: nextDay.keyCount, scan });
     const all = await subjectOf(cluster, { proof: { members: 'all' } }).backup({}, inHours(25));
     expect(new Set(all.proof!.members)).toEqual(new Set(['m1', 'm2', 'm3']));
     expect(all.proof!.members.at(-1)).toBe(leader);
@@ -256,6 +257,7 @@ describe('a member whose database file is internally damaged', () => {
       unproved: { code: 'damaged', reason: expect.stringContaining('page') as string },
     });
     expect(result).not.toHaveProperty('keyCount');
+    expect(readManifest(subject.disk, result)).not.toHaveProperty('scan');
     expect(result).not.toHaveProperty('proof');
     const { newestComplete, newest, proof } = await takeInventory(subject);
     expect(newest).toMatchObject({ id: result.id, suspect: result.suspect });
