@@ -67,7 +67,7 @@ function reachStep({ endpoints }: AdviceFacts): Step {
 /** No member responds, so the member list is unknown. */
 function startAllStep(why: string, facts: AdviceFacts): Step {
   const { endpoints, host } = facts;
-  const mayBeUnit = host === undefined && !isUnderDocker(facts);
+  const mayBeUnit = (host === undefined || host.platform === 'plain') && !isUnderDocker(facts);
   const commands = startCommands(host);
   const [only = ''] = endpoints;
   return {

@@ -59,19 +59,24 @@ function reasonsOf({ findings, consequences, causes, effects, steps }: Problem, 
   const all = [...findings, ...consequences];
   const shown = new Set(['', ...causes, ...effects]);
   const measured = new Set(all.flatMap((finding) => [finding.measured, ...(finding.evidence ?? [])]).filter((line) => !shown.has(line)));
-  const reasons = new Set(all.map((finding) => findingTextOf(finding).why));
+  const reasonOf = (finding: Finding): string => {
+    const { title, why } = findingTextOf(finding);
+    return consequences.includes(finding) ? `${capitalize(title)}. ${why}` : why;
+  };
+  const paragraphs = (texts: Iterable<string>): Html[] =>
+    [...new Set(texts)].map((text) => html`<p class="why">${prose(sentenceOf(text), runbookUrl)}</p>`);
   // The remedy of a finding without steps is its step.
   const isRemedyShown = (finding: Finding): boolean => steps.length > 0 && (finding.steps ?? []).length === 0;
   const remedies = new Set(findings.filter((each) => !isRemedyShown(each)).map((each) => each.remedy ?? findingTextOf(each).act));
   const codes = [...new Set(all.map(({ code }) => code))];
-  return html`<p class="why">${prose([...reasons].join(' '), runbookUrl)}</p>
+  return html`${paragraphs(all.map(reasonOf))}
     ${
       measured.size > 0 &&
       html`<ul class="evidence">
         ${[...measured].map((line) => html`<li>${prose(sentenceOf(line), runbookUrl)}</li>`)}
       </ul>`
     }
-    ${[...remedies].map((remedy) => html`<p class="why">${prose(sentenceOf(remedy), runbookUrl)}</p>`)}
+    ${paragraphs(remedies)}
     <p class="why">Finding: ${codes.map((code, index) => html`${index > 0 && ', '}${codeLink(code, runbookUrl)}`)}</p>`;
 }
 
