@@ -15,7 +15,8 @@ import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { memberArgument, memberText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import { count } from '../../util/words.ts';
-import { diskLimitsOf, evaluateDisks, readMemberDisks } from '../disks.ts';
+import { evaluateDisks } from '../disk-findings.ts';
+import { diskLimitsOf, readMemberDisks } from '../disks.ts';
 import { manualStep } from '../host/fixes.ts';
 import { clientPortAtPeerHost, isHttp, readPeerTls, votersInSettings, type Voter } from '../host/peers.ts';
 import { findLocalMembers, type LocalMembers } from '../local-members.ts';
@@ -24,12 +25,12 @@ import { restartHazards } from '../members/next-restart.ts';
 import { findClosedPeerPorts, peerPortConditions } from '../members/peer-ports.ts';
 import { respondingText } from '../members/presence.ts';
 import { evaluateSuccession } from '../members/succession.ts';
-import type { Condition } from '../members/types.ts';
 import { checkPatroni } from '../patroni.ts';
 import { reportOf } from '../report.ts';
 import { commandBuildersOf } from '../rolling/command-builders.ts';
 import { planRollout } from '../rolling/rolling.ts';
 import type { CheckContext, DoctorCheck, Finding } from '../types.ts';
+import { firstSeenOf, parseFirstSeen, pastGracePeriod } from '../members/grace-period.ts';
 
 export const members: DoctorCheck = {
   name: 'members',
@@ -99,28 +100,6 @@ function gapsOf(view: ClusterView): string[] {
   return view.members.flatMap((member) =>
     isUnknown(member, view) ? [`${memberText(labelOf(member))} ${unknownText(member)}; ${reachHint(member)}`] : [],
   );
-}
-
-// Tracks how long conditions have lasted, so that a scheduled run does not report restarts and upgrades. Pure.
-
-/** When each condition was first observed, in ms since the Unix epoch, by condition key. */
-export type FirstSeen = Readonly<Record<string, number>>;
-
-/** @param value the state of an earlier doctor run, which may have any shape */
-export function parseFirstSeen(value: unknown): FirstSeen {
-  return Object.fromEntries(
-    Object.entries(Object(value) as Readonly<Record<string, unknown>>).filter((entry): entry is [string, number] =>
-      Number.isFinite(entry[1]),
-    ),
-  );
-}
-
-export function firstSeenOf(conditions: readonly Condition[], before: FirstSeen, nowMs: number): FirstSeen {
-  return Object.fromEntries(conditions.map(({ key }) => [key, Math.min(before[key] ?? nowMs, nowMs)]));
-}
-
-export function pastGracePeriod(conditions: readonly Condition[], since: FirstSeen, nowMs: number): Condition[] {
-  return conditions.filter(({ key, graceMs }) => nowMs - (since[key] ?? nowMs) >= graceMs);
 }
 
 // Says beforehand that the backups of a cluster depend on one of its members.

@@ -39,8 +39,6 @@ async function findPrivatePort({ label, effective }: EtcdInstance, signal: Abort
   return states.includes('open') ? undefined : `${label} listens only on the private address ${listen}`;
 }
 
-// Decides whether a recovery on this host is unfinished, and names the ways out. Pure.
-
 const UNDO = 'etcd-warden recover --undo';
 
 /**

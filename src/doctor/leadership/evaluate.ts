@@ -22,7 +22,7 @@ import {
 import { above } from './histogram.ts';
 import { churnOf, type ElectionCount, electionsIn } from './leader-changes.ts';
 import { spanBetween, spanSinceStart } from './span.ts';
-import { DEFAULT_RAFT_TIMINGS, type Timings, timingsFor, timingsText } from './steps.ts';
+import { DEFAULT_RAFT_TIMINGS, type Timings, timingsFor, timingsText } from './timings.ts';
 
 export interface SamplePair {
   /** The member ID in hex. */

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { CLUSTER, memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { conditionsOf, evaluateMembers } from './evaluate.ts';
-import { pastGracePeriod, parseFirstSeen, firstSeenOf } from '../checks/members.ts';
+import { pastGracePeriod, parseFirstSeen, firstSeenOf } from './grace-period.ts';
 
 const [m1, m2, m3] = [memberView(1n), memberView(2n), memberView(3n)];
 const DAY = 24 * 3_600_000;

@@ -21,7 +21,7 @@ import { findUpdateBug, firewallStep, laterUpdateStep, memberUpdateStep, type Mo
 import { type Condition, RESTART_GRACE_MS } from './types.ts';
 
 // Compares the member list with the settings of this host, and with the peer ports that respond. A member that no peer
-// can connect to keeps working over its own connections, until it needs a snapshot. Pure.
+// can connect to keeps working over its own connections, until it needs a snapshot.
 
 export interface ClosedPeerPort {
   readonly member: Member;

@@ -85,8 +85,6 @@ export function recommendedRelease(minor: number): string {
   return `3.${minor}.${maximum([0, MIN_PATCH_FOR_UPGRADE[minor] ?? 0, MIN_RECOMMENDED_PATCH[minor] ?? 0, ...patches])}`;
 }
 
-// Tells a downgrade from an unfinished upgrade. Pure.
-
 const FIRST_MINOR_WITH_DOWNGRADE_STATUS = 6;
 
 export function reportsDowngrade(version: string): boolean {

@@ -5,7 +5,7 @@ import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { inventoryOf } from '../../backup/inventory/inventory.ts';
 import { readCatalog } from '../../catalog/load.ts';
 import { HOUR_MS } from '../../util/units.ts';
-import { evaluateDueCopies, withDueCopies, withoutRunningUploads } from './backups.ts';
+import { evaluateDueCopies, withDueCopies, withoutRunningUploads } from './due-copies.ts';
 
 interface Situation {
   /** For each backup, whether the store `nas` has it. */

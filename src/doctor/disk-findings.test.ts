@@ -4,7 +4,8 @@ import { givenSettings } from '../platform/settings.ts';
 import { walRetentionOf } from '../platform/wal-retention.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import { failsStrictly, reportOf } from './report.ts';
-import { evaluateDisks, type MemberDisk } from './disks.ts';
+import { evaluateDisks } from './disk-findings.ts';
+import type { MemberDisk } from './disks.ts';
 
 const MB = 1e6;
 const USUAL = walRetentionOf(undefined);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { fakeProcess } from '../../../test/support/fake-proc.ts';
 import { readCurrentTimings } from '../checks/leadership.ts';
-import { DEFAULT_RAFT_TIMINGS, roundsTo, timingsFor } from './steps.ts';
+import { DEFAULT_RAFT_TIMINGS, roundsTo, timingsFor } from './timings.ts';
 
 test("the heartbeat interval is about the slowest round trip, and the election timeout ten times that, within etcd's limits", () => {
   expect(timingsFor(0.002)).toEqual({ heartbeatMs: 100, electionMs: 1_000 });
