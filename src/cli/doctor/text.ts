@@ -42,8 +42,8 @@ export function doctorRunText({ checks }: DoctorRun, isVerbose: boolean): Text {
   const skipped = hasOutage && !isVerbose ? sorted.filter(({ check, verdict }) => verdict === 'unknown' && NEED_ETCD.has(check)) : [];
   return [
     problemsText(problems, isVerbose),
-    skipped.length > 0 && checkLine('unknown', skipped, 'no result while etcd is unavailable'),
     sorted.filter((check) => !skipped.includes(check)).map((check) => checkText(check, isVerbose)),
+    skipped.length > 0 && checkLine('unknown', skipped, 'no result while etcd is unavailable'),
     lastingText(problems, isVerbose),
   ];
 }

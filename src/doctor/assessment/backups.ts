@@ -87,9 +87,11 @@ function isAboutIdleDirectory({ code, subject }: Finding, facts: HostBackupFacts
 /** Without a shared store, this host cannot confirm the backups, and could not restore after the loss of the other one. */
 function pointingToActiveHost(finding: Finding, daemon: string, { inventory, idleDaemon }: HostBackupFacts): Finding {
   if (!hasOnlyDirectories(inventory) || !isAboutAge(finding) || idleDaemon !== undefined) return finding;
+  const limit = `this host sees only its own directories, and the active daemon is ${daemon}`;
   return {
     ...finding,
-    measured: `${finding.measured}; this host sees only its own directories, and the active daemon is ${daemon}`,
+    measured: `${finding.measured}; ${limit}`,
+    ...(finding.cause !== undefined && { cause: `${finding.cause}; ${limit}` }),
     ...remedyWithNote(
       'Run `etcd-warden status` on the host of the active daemon.',
       'If the backups are only there, add a store that all hosts can read.',

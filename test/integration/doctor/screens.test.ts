@@ -22,7 +22,9 @@ const LINES = 30;
 /** The leader, the fullest member and the figures differ from run to run. */
 const VOLATILE: readonly Replacement[] = [
   [/\bleader m\d\b/g, 'leader m1'],
-  [/^(m\d +http\S+ +)(?:leader {2}|follower)/gm, '$1ROLE    '],
+  [/^(m1 +http\S+ +)follower/gm, '$1leader  '],
+  [/^(m[23] +http\S+ +)leader {2}/gm, '$1follower'],
+  [/;\s+(?:\S+\s+ago\s+)?the\s+largest\s+prefix\s+\w+\s+\S+/g, ''],
   [/(?<=\d% +)\d+\b/g, '9'],
   [/\b(term|revision)\s+\d+/g, '$1 9'],
   [/\d+(\s?%)/g, '9$1'],
@@ -39,7 +41,7 @@ function settingsOf(clusters: object = {}) {
     backup: { schedule: DISTANT_SCHEDULE },
     retention: { keepLast: 24 },
   };
-  const stores = Object.fromEntries(['disk', 'nfs'].map((name) => [name, { type: 'local', path: join(directory, name) }]));
+  const stores = Object.fromEntries(['disk', 'nfs'].map((name) => [name, { type: 'local', path: join(directory, name), ephemeral: true }]));
   return { clusters: { main, ...clusters }, stores, stateDir: join(directory, 'state') };
 }
 
@@ -149,9 +151,13 @@ test('just after a recovery, and after the backup that it advises', async () => 
 
 test('with a daemon', async () => {
   await using _daemon = await startDaemon(settingsOf());
-  const isIdle = async (): Promise<boolean> => /^daemon: .* pid \d+.*\n(?!cluster lock)/m.test((await warden('status')).text);
-  await until(isIdle, 'the daemon is not active', { everyMs: 500 });
-  await expectScreens('daemon', { status: 0 });
+  let text = '';
+  const isIdle = async (): Promise<boolean> => {
+    ({ text } = await warden('status'));
+    return /^daemon: .* pid \d+/m.test(text) && !text.includes('cluster lock');
+  };
+  await until(isIdle, () => text, { everyMs: 500 });
+  await expectScreen('status-daemon', text, { lines: LINES, replace: VOLATILE });
 });
 
 test('Kubernetes after its first backup', async () => {
