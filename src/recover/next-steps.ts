@@ -173,10 +173,14 @@ function endpointSteps(
 
 /** The command names the cluster, because the last run on another host may be an earlier recovery. */
 export function stepsAfterUndoneRebuild(journal: RebuildJournal, undone: string, flags: readonly string[]): Step[] {
+  const selectionOf = ({ peerUrls: [url = ''] }: OldMember): string[] => {
+    const dataDir = journal.member.operated?.network?.peerDataDirs[hostOf(url)];
+    return dataDir === undefined ? [] : ['--data-dir', dataDir];
+  };
   const others = othersOf(journal.rebuild.clusters).map((other) => ({
     title: 'start the other old members, with their old data if they have joined',
     where: locationOf(other),
-    commands: [command('etcd-warden', 'recover', '--undo', undone, ...flags)],
+    commands: [command('etcd-warden', 'recover', '--undo', undone, ...selectionOf(other), ...flags)],
   }));
   return [...others, ...restartSteps(journal, 'undone')];
 }

@@ -93,6 +93,7 @@ export function rebuildSteps(
       'start-etcd': {
         title: `check that no other host recovers this cluster, and ${member.platform === 'plain' ? 'ask you to start' : 'start'} ${member.label}`,
         async run(journal, context) {
+          if (journal.claimSerial === undefined) await stopEarlyStart(journal, context);
           await startWithoutRival(journal, flags, context);
           return [`etcd listens at ${member.clientUrl}`];
         },

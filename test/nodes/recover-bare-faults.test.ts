@@ -86,21 +86,22 @@ test('a second attempt goes back to a backup while all members run, and --undo t
 });
 
 test('without an etcd binary and without data, the backup shows the member, and the check follows the start', async () => {
+  await b1.etcdctl('put', 'key', 'last');
   await b1.host.sh(`etcd-warden backup --to ${STORE}`);
   await Promise.all([b1.stop(), b2.stop(), b3.stop()]);
-  await b1.host.sh(`rm -r ${BARE_DATA_DIR}/member /var/lib/etcd-warden-recover; mv /usr/bin/etcd /opt/etcd`);
+  await b1.host.sh(`rm -rf ${BARE_DATA_DIR}/member /var/lib/etcd-warden-recover; mv /usr/bin/etcd /var/tmp/etcd`);
   const elsewhere: Hands = {
     stop: () => b1.stop(),
     async start() {
       const listed = await warden(b1.host, ['list', '--json', ...FROM]);
       expect(listed.stdout).toMatch(/superseded/);
-      await b1.host.sh('mv /opt/etcd /usr/bin/etcd');
+      await b1.host.sh('mv /var/tmp/etcd /usr/bin/etcd');
       await b1.start();
     },
   };
   const output = await operate(b1.host, [...LOST, ...CLIENT_TLS], elsewhere);
   expect(output).toMatch(/KEEP CLIENTS AWAY.*YOUR TURN: start.*verified the data.*RECOVERED/);
-  expect(await b1.read('key')).toBe('mistake');
+  expect(await b1.read('key')).toBe('last');
 });
 
 test('an etcd that is started on another directory is noticed', async () => {
@@ -109,4 +110,18 @@ test('an etcd that is started on another directory is noticed', async () => {
   expect(output).toContain(`started on /var/lib/etcd/other, but its data is in ${BARE_DATA_DIR}`);
   await b1.stop();
   expect(await operate(b1.host, ['--latest', ...FROM], b1)).toContain('RECOVERED');
+});
+
+test('data with authentication is verified before its start too', async () => {
+  for (const args of [
+    'user add root:x',
+    'user add b1 --no-password',
+    'role add root',
+    'user grant-role root root',
+    'user grant-role b1 root',
+  ])
+    await b1.etcdctl(...args.split(' '));
+  await b1.etcdctl('auth', 'enable');
+  expect(await operate(b1.host, ['--from-data-dir', BARE_DATA_DIR], b1)).toMatch(/verified the data.*YOUR TURN: start.*RECOVERED/);
+  expect(await b1.read('key')).toBe('last');
 });

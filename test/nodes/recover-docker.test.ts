@@ -41,7 +41,7 @@ async function backUp(project: Project): Promise<string[]> {
 }
 
 describe('under Compose', () => {
-  test('three containers without a quorum are recovered, beside a project with the same names and IDs', async () => {
+  test('three containers without a quorum are recovered, and one is repaired, beside a project with the same names and IDs', async () => {
     await using own = new Project(host, 'quorum');
     await using other = new Project(host, 'neighbor');
     const services = threeMembers();
@@ -60,17 +60,20 @@ describe('under Compose', () => {
 
     const joins = Array.from(recovered.matchAll(/recover (--join \S+ --data-dir \S+\/(\w+))/g));
     expect(await recover(host, joins[0]![1]!.split(' '), { code: 14 })).toContain('--timeout');
-    for (const [, args, name] of joins) {
-      const hands: Hands = {
-        stop: () => Promise.reject(new Error('recover stops a container itself')),
-        async start(settings) {
-          services[name!] = { ...services[name!], command: [services[name!]!.command, ...settings].join(' ') };
-          await own.write(services);
-          await own.sh(`docker compose up --detach --no-deps ${name}`);
-        },
-      };
-      expect(await operate(host, args!.split(' '), hands, { transcript: 'compose' })).toContain('JOINED');
-    }
+    const handsFor = (name: string): Hands => ({
+      stop: () => Promise.reject(new Error('recover stops a container itself')),
+      async start(settings) {
+        services[name] = { ...services[name], command: [services[name]!.command, ...settings].join(' ') };
+        await own.write(services);
+        await own.sh(`docker compose up --detach --no-deps ${name}`);
+      },
+    });
+    for (const [, args, name] of joins)
+      expect(await operate(host, args!.split(' '), handsFor(name!), { transcript: 'compose' })).toContain('JOINED');
+
+    await own.sh('docker compose kill second; rm -r volumes/second/member');
+    await operate(host, ['--member', 'second', ...from], handsFor('second'), { transcript: 'compose' });
+    expect(await own.sh(`docker compose exec -T second etcdctl ${GET}`)).toBe('newest\n');
     expect((await own.etcdctl('member list')).match(/started.*false$/gm)).toHaveLength(3);
     expect([await own.etcdctl(GET), await other.etcdctl(GET)]).toEqual(['newest', 'untouched']);
   });

@@ -192,6 +192,12 @@ describe('a running etcd', () => {
     ]);
   });
 
+  test('has no separate WAL directory while it creates its first WAL file', async () => {
+    const open = ['/srv/new/member/snap/db', '/srv/new/member/wal.tmp/0-0.wal'];
+    fakeProcess(host.root, 7, { argv: ['etcd', '--data-dir=/srv/new'], environment: [], open });
+    expect(await list()).toMatchObject([{ effective: { dataDir: '/srv/new', walDir: undefined } }]);
+  });
+
   test('is one instance with its manifest, also through a symlink, and a second process is another', async () => {
     host.write({ [MANIFEST]: podOf(['etcd', '--name=cp1', '--data-dir=/var/lib/etcd'], '/etcd') });
     host.writeData('/srv/etcd', 0xa1n);

@@ -53,6 +53,7 @@ export function operatorService(etcd: OperatedEtcd, operator: Operator): EtcdSer
       if (!(await isStarted(signal))) operator.print(startRequestOf(etcd, changes));
       await waitFor('start', etcd, operator, signal, () => isStarted(signal));
       await checkStarted(etcd, changes, signal);
+      operator.progress({ step: 'start-etcd', message: `waiting until ${etcd.label} serves` });
     },
     findExit: async (_, signal) => ((await isStarted(signal)) ? undefined : 'has exited'),
     readLog: async (signal, sinceMs) => (await withLogFiles([], etcd.launch.logFiles ?? [], signal, sinceMs)).lines,

@@ -1,6 +1,7 @@
 /** Lists the instances that a recovery can mean, including bare processes and containers, whether they run or not. */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
+import { hasData } from '../../data-dir/data-dir.ts';
 import { resolveLinks } from '../../data-dir/paths.ts';
 import { listNames } from '../../data-dir/set-aside.ts';
 import { refused } from '../../errors.ts';
@@ -68,8 +69,10 @@ export async function listCandidates(search: CandidateSearch, context: Parameter
   const hasOthers = search.wanted.dataDir === undefined ? candidates.length > 0 : named.length > 0;
   if (hasOthers || !search.findsDead || isStandaloneContainer()) return candidates;
 
+  // Beside another etcd, an empty --data-dir is more likely a typo. It must not create a second instance of a member.
+  const { dataDir = '', peerUrls } = search.hints;
+  if (shown.some(isUsed) && peerUrls.length === 0 && !(await hasData(dataDir))) return candidates;
   const dead = await findDeadEtcd(search.hints, context.signal);
-  // A mistyped --data-dir must not create a second instance of a member.
   const isDefined = shown.some(({ effective }) => effective.name === dead?.name && effective.peerUrls.join() === dead?.peerUrls.join());
   if (dead === undefined || isDefined) return candidates;
   return [...candidates, await stoppedInstanceOf({ platform: 'plain', label: PLAIN_LABEL, unit: await unitOf(dead) }, dead)];

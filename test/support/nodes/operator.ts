@@ -130,9 +130,9 @@ export class BareEtcd implements Hands {
 }
 
 /** Removes Debian's unit, and starts its etcd on each host. Returns when the cluster has a quorum. */
-export async function startBareCluster(hosts: readonly Host[]): Promise<BareEtcd[]> {
+export async function startBareCluster(hosts: readonly Host[], more: readonly string[] = []): Promise<BareEtcd[]> {
   const flagsOf = await prepareTlsMembers(hosts, 'etcd:');
-  const members = hosts.map((host) => new BareEtcd(host, flagsOf(host)));
+  const members = hosts.map((host) => new BareEtcd(host, [...flagsOf(host), ...more]));
   for (const member of members) {
     await member.host.sh('rm -f /lib/systemd/system/etcd.service /etc/init.d/etcd /etc/default/etcd; systemctl daemon-reload');
     await member.start();
