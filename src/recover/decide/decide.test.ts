@@ -153,6 +153,15 @@ test.each([
   expect(hint?.includes('rebuild')).toBe(offersRebuild);
 });
 
+test.each([[['self', 'listens', 'listens']], [['self', 'listens', 'stopped']]] as const)(
+  'members that only time out, as in %j, are no reason to doubt the credentials',
+  (states) => {
+    const { hint } = decideOn({ situation: situation([...states]) }) as { hint?: string };
+    expect(hint).toContain('overloaded');
+    expect(hint).not.toMatch(/certificates|--user/);
+  },
+);
+
 describe('a run after an interrupted one', () => {
   const journal = rebuildRun();
   const stopped = { isStarted: false };

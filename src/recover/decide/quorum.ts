@@ -14,11 +14,11 @@ export type Quorum = { readonly state: 'yes' | 'no' } | { readonly state: 'unkno
  * that run but cannot be read may have one, together with the voters that cannot be reached.
  * @param lost the values of `--lost`
  */
-export function quorumOf(observed: Pick<Observation, 'clusters' | 'reads'>, lost: readonly string[]): Quorum {
+export function quorumOf(observed: Pick<Observation, 'clusters' | 'reads' | 'running'>, lost: readonly string[]): Quorum {
   const { reads } = observed;
   if (reads.some(({ outcome }) => outcome === 'ok')) return { state: 'yes' };
   const voters = ownClusterOf(observed).members.filter(({ learner }) => !learner);
-  const inconclusive = inconclusiveReadsOf(voters, reads);
+  const inconclusive = inconclusiveReadsOf(voters, observed);
   // Prefer a read that was sent, because it has etcd's own error.
   const read = inconclusive.find((each) => reads.includes(each)) ?? inconclusive[0];
   if (read === undefined) return { state: 'no' };
@@ -27,13 +27,23 @@ export function quorumOf(observed: Pick<Observation, 'clusters' | 'reads'>, lost
   return mayHaveQuorum ? { state: 'unknown', read } : { state: 'no' };
 }
 
+/** A timeout looks like a failed handshake, so this blames no credentials. */
+export const SILENT_HINT = 'it may be overloaded or still starting, so try again. If it stays silent, `etcd-warden doctor` shows why';
+
+/** Whether the member has responded with its IDs, so that only a login is missing for its status. */
+export function demandsLogin({ clientUrls }: OldMember, { running }: Pick<Observation, 'running'>): boolean {
+  return running.some(({ endpoint }) => clientUrls.includes(endpoint));
+}
+
 /** Returns one read for each voter that runs, but cannot be read. */
-function inconclusiveReadsOf(voters: readonly OldMember[], reads: readonly Read[]): InconclusiveRead[] {
+function inconclusiveReadsOf(voters: readonly OldMember[], observed: Pick<Observation, 'reads' | 'running'>): InconclusiveRead[] {
   const endpoints = voters.filter(isRunning).flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
-  const hint = `check the certificates and --user. A password goes only to the endpoints that you name: add ${command('--endpoints', endpoints.join(','))}`;
-  return voters.flatMap(({ name, state }) => {
-    const read = reads.find(({ member }) => member === name);
+  const loginHint = `check the certificates and --user. A password goes only to the endpoints that you name: add ${command('--endpoints', endpoints.join(','))}`;
+  return voters.flatMap((voter) => {
+    const { name, state } = voter;
+    const read = observed.reads.find(({ member }) => member === name);
     if (read !== undefined) return read.outcome === 'unknown' ? [read] : [];
+    const hint = demandsLogin(voter, observed) ? loginHint : SILENT_HINT;
     return state === 'listens' ? [{ member: name, outcome: 'unknown' as const, reason: 'it does not report its status', hint }] : [];
   });
 }

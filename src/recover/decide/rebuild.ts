@@ -4,7 +4,7 @@ import { findReturnedQuorum, yieldsToQuorum } from './gates.ts';
 import { findContradictedBackup, findFaultBesideData, findOtherHistory, isOnlyStopped, sourceChoices } from './data.ts';
 import { isDeclared } from './lost-flag.ts';
 import { hasMemberId, isRunning, majorityOf, lostCluster, othersOf, ownClusterOf } from './members.ts';
-import { mustBeDeclared, type Quorum, quorumOf } from './quorum.ts';
+import { demandsLogin, mustBeDeclared, type Quorum, quorumOf, SILENT_HINT } from './quorum.ts';
 import { hasNamedSource } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import { isDeclaredLost, type Rival, rivalRefusal, rivalsOf } from './rivals.ts';
@@ -117,7 +117,7 @@ function findDoubt({ host, history }: Facts, situation: SituationFacts, quorum: 
     return new Refusal(
       'quorum-unknown',
       `${unqueried.name} is running, but does not report its status, so it may have newer data`,
-      `check --endpoints, the certificates and --user; or stop it with \`recover --join\` there; or use this host's data anyway: ${ownData}`,
+      `${demandsLogin(unqueried, situation) ? 'check --endpoints and --user' : SILENT_HINT}. Or stop it with \`recover --join\` there, or use this host's data anyway: ${ownData}`,
     );
   if (history === undefined) return { action: 'gather', fact: 'history' };
   return findContradictedBackup(situation, host) ?? findOtherHistory(situation, history, host);
@@ -211,7 +211,7 @@ function unknownQuorumRefusal({ read }: Extract<Quorum, { state: 'unknown' }>, t
   return new Refusal(
     'quorum-unknown',
     `${memberText(read.member)} is running, but cannot be read, so the cluster may have a quorum: ${read.reason}`,
-    `${read.hint ?? 'check --endpoints, the certificates and --user'}${anyway}`,
+    `${read.hint ?? SILENT_HINT}${anyway}`,
   );
 }
 

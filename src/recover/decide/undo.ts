@@ -6,7 +6,7 @@ import { command as commandOf } from '../../util/quote.ts';
 import { ancestorsOf, isHalfway, isUnfinished, mayBeInUse, recordedIn, resumeCommandOf } from './progress.ts';
 import { isDeclared, isNamedIn, wordsOf } from './lost-flag.ts';
 import { isRunning, isUnreachable, locationOf, majorityOf, othersOf, ownClusterOf } from './members.ts';
-import { mustBeDeclared, quorumOf } from './quorum.ts';
+import { mustBeDeclared, quorumOf, SILENT_HINT } from './quorum.ts';
 import { Refusal } from './refusal.ts';
 import type {
   BumpReversal,
@@ -177,7 +177,7 @@ function decideLeave(observed: Observation, lost: readonly string[]): Refusal | 
     return new Refusal(
       'quorum-unknown',
       `this host cannot leave cluster ${cluster.clusterId}, because ${quorum.read.member} cannot be read: ${quorum.read.reason}`,
-      `${quorum.read.hint ?? 'check the certificates and --user'}. To stop this member even if that ends the quorum, add --lost ${cluster.clusterId}`,
+      `${quorum.read.hint ?? SILENT_HINT}. To stop this member even if that ends the quorum, add --lost ${cluster.clusterId}`,
     );
   const mayHaveQuorum = quorum.state !== 'no';
   const endsQuorum = isVoter && mayHaveQuorum && staying.filter(isRunning).length < majorityOf(staying);
