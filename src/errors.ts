@@ -62,7 +62,7 @@ export const ERRORS = {
   'snapshot-wrong-length': { exit: 1, meaning: 'the snapshot length is invalid, or differs from the length that the member announced' },
   'disk-full': { exit: 1, meaning: 'a disk or a store is full, or its quota is reached' },
   'disk-failed': { exit: 1, meaning: 'a local file could not be opened, written, read or synced' },
-  surprise: { exit: 1, meaning: 'a maintenance step had an unexpected result, so the round stopped' },
+  surprise: { exit: 1, meaning: 'a step had an unexpected result, so the maintenance or the recovery stopped' },
   'changed-meanwhile': { exit: 1, meaning: 'the object or file changed while etcd-warden was reading it' },
   unproved: { exit: 1, meaning: 'the backup has no recorded hash from a member, so its proof cannot be repeated' },
   'not-seekable': { exit: 13, meaning: 'the compressed file has no readable seek table, so random access is not possible' },
