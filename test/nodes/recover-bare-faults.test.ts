@@ -2,7 +2,6 @@
 /** What can go wrong while `recover` waits for the operator of bare processes with TLS. Each test continues with the cluster of the last. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { BARE_DATA_DIR, type BareEtcd, CLIENT_TLS, type Hands, operate, startBareCluster } from '../support/nodes/operator.ts';
-import { warden } from '../support/nodes/recovery.ts';
 import { addHostWithProduct } from '../support/nodes/systemd/disasters.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
@@ -90,11 +89,12 @@ test('without an etcd binary and without data, the backup shows the member, and 
   await b1.host.sh(`etcd-warden backup --to ${STORE}`);
   await Promise.all([b1.stop(), b2.stop(), b3.stop()]);
   await b1.host.sh(`rm -rf ${BARE_DATA_DIR}/member /var/lib/etcd-warden-recover; mv /usr/bin/etcd /var/tmp/etcd`);
+  const countSuccessions = async (): Promise<number> => Number(await b1.host.sh(`find ${STORE} -name '*-succession-*' | wc -l`));
+  const before = await countSuccessions();
   const elsewhere: Hands = {
     stop: () => b1.stop(),
     async start() {
-      const listed = await warden(b1.host, ['list', '--json', ...FROM]);
-      expect(listed.stdout).toMatch(/superseded/);
+      expect(await countSuccessions()).toBeGreaterThan(before);
       await b1.host.sh('mv /var/tmp/etcd /usr/bin/etcd');
       await b1.start();
     },
