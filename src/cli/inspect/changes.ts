@@ -6,7 +6,7 @@ import type { Revision } from '../../mvcc/revision.ts';
 import { count } from '../../util/words.ts';
 import { printJsonList } from '../output/json.ts';
 import { type Column, printTable } from '../output/table.ts';
-import { type Output, printNote } from '../output/terminal.ts';
+import { printNote } from '../output/terminal.ts';
 import type { CommandResult } from '../command.ts';
 import { nullable } from '../../util/values.ts';
 import type { ChangesInvocation } from './flags.ts';
@@ -32,12 +32,7 @@ export async function changes(invocation: ChangesInvocation): Promise<CommandRes
         yield dated(each);
       }
     }
-    if (json) {
-      const batched = inBatches(output);
-      const exitCode = await printJsonList(batched, head, 'changes', elements(rows()), () => ({ count: found, gaps }));
-      await batched.flush();
-      return { exitCode };
-    }
+    if (json) return { exitCode: await printJsonList(output, head, 'changes', elements(rows()), () => ({ count: found, gaps })) };
     const newest = segments.reduce((most, { last }) => (last > most ? last : most), 0n);
     await printTable(columnsFor(newest, options.values === true), rows(), output);
     const scope = head.prefix === null ? '' : ` of keys with the prefix ${displayKey(prefix)}`;
@@ -46,26 +41,6 @@ export async function changes(invocation: ChangesInvocation): Promise<CommandRes
       printNote(output, `for a Kubernetes object, add its namespace with -n${target.selection.name === undefined ? ', or use -A' : ''}`);
     return {};
   });
-}
-
-const BATCH_CHARACTERS = 64 * 2 ** 10;
-
-/** Buffers the output. There can be millions of changes, and one system call per change would dominate the run time. */
-function inBatches(output: Output): Output & { readonly flush: () => Promise<void> } {
-  let buffered = '';
-  async function flush(): Promise<void> {
-    const text = buffered;
-    buffered = '';
-    await output.write(text);
-  }
-  return {
-    ...output,
-    flush,
-    write: async (piece) => {
-      buffered += String(piece);
-      if (buffered.length >= BATCH_CHARACTERS) await flush();
-    },
-  };
 }
 
 type Row = ReturnType<typeof rowOf>;

@@ -1,6 +1,7 @@
 /** Prints JSON documents to standard output. Their fields are a public interface (docs/reference/json.md). */
 import { errorDetails, ERRORS } from '../../errors.ts';
 import type { Output } from './terminal.ts';
+import { writeAll } from './write-all.ts';
 
 /** Terminal control characters that `JSON.stringify` does not escape. */
 const UNSAFE = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
@@ -37,11 +38,14 @@ export async function printJsonList(
   let separator = '';
   let exitCode = 0;
   let end: Readonly<Record<string, unknown>>;
-  try {
+  async function* lines(): AsyncGenerator<string, void, undefined> {
     for await (const element of elements) {
-      await output.write(`${separator}\n    ${jsonText(element, 0)}`);
+      yield `${separator}\n    ${jsonText(element, 0)}`;
       separator = ',';
     }
+  }
+  try {
+    await writeAll(output, lines());
     end = tail();
   } catch (thrown) {
     const error = errorDetails(thrown);
