@@ -25,6 +25,8 @@ export class ScratchCache implements RandomAccess {
   readonly #offsets = new Map<number, number | undefined>();
   #opening: Promise<ScratchFile | undefined> | undefined;
   #spareBytes = 0;
+  /** The last frame that was read from the scratch file. It is loaded whole once a second value is read from it. */
+  #last: { readonly frame: number; bytes?: Promise<Buffer> } | undefined;
 
   constructor(inner: RandomAccess, scratch: Scratch) {
     this.size = inner.size;
@@ -71,12 +73,21 @@ export class ScratchCache implements RandomAccess {
 
   async #readPart(file: ScratchFile, frame: number, from: number, to: number, signal: AbortSignal | undefined): Promise<Buffer> {
     const offset = this.#offsets.get(frame);
-    if (offset !== undefined) return file.read(offset + from, to - from);
+    if (offset !== undefined) return this.#readStored(file, frame, offset, from, to);
     const start = frame * FRAME_LENGTH;
     const plain = await this.#inner.read(start, Math.min(FRAME_LENGTH, this.size - start), signal);
     const fits = file.size + plain.length <= this.#spareBytes;
     if (fits && !this.#offsets.has(frame)) await this.#store(file, frame, plain);
     return plain.subarray(from, to);
+  }
+
+  async #readStored(file: ScratchFile, frame: number, offset: number, from: number, to: number): Promise<Buffer> {
+    if (this.#last?.frame !== frame) {
+      this.#last = { frame };
+      return file.read(offset + from, to - from);
+    }
+    this.#last.bytes ??= file.read(offset, Math.min(FRAME_LENGTH, this.size - frame * FRAME_LENGTH));
+    return (await this.#last.bytes).subarray(from, to);
   }
 
   async #store(file: ScratchFile, frame: number, plain: Buffer): Promise<void> {

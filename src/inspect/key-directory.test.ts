@@ -5,6 +5,7 @@ import { zstdCompressSync } from 'node:zlib';
 import { afterAll, expect, test, vi } from 'vitest';
 import { boltFile, inMemory } from '../../test/support/database/bolt-file.ts';
 import { rawOf } from '../../test/support/database/history.ts';
+import { FRAME_LENGTH } from '../archive/zstd/frames.ts';
 import { differences, noDifferences, snapshotSide } from './diff.ts';
 import { openKeyDirectory } from './key-directory.ts';
 
@@ -14,7 +15,7 @@ afterAll(() => rmSync(scratchDirectory, { recursive: true }));
 
 const KEYS = 601;
 
-test('a comparison of all values reads a compressed snapshot a few times, and not once for each key', async () => {
+test('a comparison of all values visits each frame of a compressed snapshot a few times, and not once for each key', async () => {
   const records = Array.from({ length: KEYS }, (_, index) => {
     // Neighbouring keys were written 50 records, or one frame, apart.
     const [key, main] = [`/app/${1_000 + ((index * 12) % KEYS)}`, BigInt(index + 2)];
@@ -35,5 +36,7 @@ test('a comparison of all values reads a compressed snapshot a few times, and no
   await Array.fromAsync(differences(side, side, { range: {}, sameHistory: false, counts, signal }));
   await directory.close();
   expect(counts.same).toBe(KEYS);
-  expect(read.mock.calls.length).toBeLessThan(KEYS / 4);
+  const frames = read.mock.calls.map(([offset]) => Math.floor(offset / FRAME_LENGTH));
+  const visits = frames.filter((frame, index) => frame !== frames[index - 1]);
+  expect(visits.length).toBeLessThan(KEYS / 4);
 });

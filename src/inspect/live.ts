@@ -1,11 +1,10 @@
 /** Presents the running cluster as one side of a diff. */
-import { WardenError } from '../errors.ts';
 import type { LiveRange } from '../etcd/kv/live-range.ts';
-import { fittingKeysOf, NUL } from '../etcd/kv/pages.ts';
+import { NUL } from '../etcd/kv/pages.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
 import { pushAll } from '../util/values.ts';
 import type { DiffSide, SideKey } from './diff.ts';
-import { displayKey } from './display/text.ts';
+import { isRequestTimeout, LiveValues } from './live-values.ts';
 
 type Pages = AsyncIterable<readonly KeyValue[]>;
 
@@ -55,14 +54,15 @@ export function withFallbackOnTimeout<Key extends SideKey>(fast: DiffSide<Key>, 
 }
 
 async function* withOwnValues(pages: Pages): AsyncGenerator<SideKey, void, undefined> {
-  for await (const page of pages) for (const record of page) yield sideKeyOf(record, async () => record.value);
+  for await (const page of pages)
+    for (const record of page) yield { ...sideKeyOf(record, async () => record.value), heldBytes: record.value.length };
 }
 
 /** @param writtenAfter only values that are newer than this revision are read ahead */
 async function* withValuesOnDemand(pages: Pages, values: LiveValues, writtenAfter: bigint): AsyncGenerator<SideKey, void, undefined> {
   for await (const page of pages) {
-    const likely = page.filter(({ modRevision }) => modRevision > writtenAfter).map(({ key }) => key);
-    for (const record of page) yield sideKeyOf(record, (signal) => values.read(record.key, likely, signal));
+    const listing = { records: page, writtenAfter };
+    for (const [index, record] of page.entries()) yield sideKeyOf(record, (signal) => values.read(listing, index, signal));
   }
 }
 
@@ -77,55 +77,4 @@ async function* joinPages(pages: Pages): Pages {
 
 function sideKeyOf({ key, createRevision, modRevision, version, lease }: KeyValue, value: SideKey['value']): SideKey {
   return { key, createRevision, modRevision, version, lease, valueBytes: undefined, value };
-}
-
-// Reads the values of listed keys on demand. Each read also fetches the values that will probably be needed next.
-
-export class LiveValues {
-  readonly #live: Pick<LiveRange, 'get'>;
-  /** The result of the last read. Keys are matched by the identity of their buffers. */
-  #values = new Map<Buffer, Buffer>();
-  /** Starts at one and doubles, so that a caller who needs few values loads few. */
-  #groupSize = 1;
-  #hasTimedOut = false;
-
-  constructor(live: Pick<LiveRange, 'get'>) {
-    this.#live = live;
-  }
-
-  /** @param likely the keys near `key` whose values will probably be needed, in order */
-  async read(key: Buffer, likely: readonly Buffer[], signal: AbortSignal): Promise<Buffer> {
-    const known = this.#values.get(key);
-    if (known !== undefined) return known;
-    const at = likely.indexOf(key);
-    const group = at === -1 || this.#hasTimedOut ? [key] : likely.slice(at, at + this.#groupSize);
-    try {
-      await this.#readGroup(group, signal);
-    } catch (error) {
-      // On a thin link, concurrent responses can time each other out.
-      if (group.length === 1 || !isRequestTimeout(error, signal)) throw error;
-      this.#hasTimedOut = true;
-      await this.#readGroup([key], signal);
-    }
-    return this.#values.get(key)!;
-  }
-
-  async #readGroup(keys: readonly Buffer[], signal: AbortSignal): Promise<void> {
-    const stopped = new AbortController();
-    const untilStopped = AbortSignal.any([signal, stopped.signal]);
-    const values = await Promise.all(keys.map((key) => this.#readOne(key, untilStopped))).finally(() => stopped.abort());
-    this.#values = new Map(keys.map((key, index) => [key, values[index]!]));
-    this.#groupSize = Math.min(2 * this.#groupSize, fittingKeysOf(values));
-  }
-
-  async #readOne(key: Buffer, signal: AbortSignal): Promise<Buffer> {
-    const found = await this.#live.get(key, signal);
-    if (found !== undefined) return found.value;
-    throw new WardenError('etcd-failed', `the cluster listed ${displayKey(key)}, but did not return it at the same revision`);
-  }
-}
-
-/** Whether one request has timed out, and not the whole operation. */
-function isRequestTimeout(error: unknown, signal: AbortSignal): boolean {
-  return !signal.aborted && error instanceof WardenError && error.code === 'timeout';
 }

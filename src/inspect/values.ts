@@ -5,7 +5,7 @@ import { readAhead } from '../store/read/read-ahead.ts';
 import type { KeyDirectory, KeyEntry, KeyRevision } from './types.ts';
 
 const BATCH_KEYS = 50_000;
-const BATCH_BYTES = 8 * 2 ** 20;
+export const BATCH_BYTES = 8 * 2 ** 20;
 /**
  * The number of reads between forced garbage collections. Decoded frames stay cached for a while, so they survive
  * young-generation collections.
@@ -63,7 +63,7 @@ export async function mapValues<Result>(
 
 /** Yields each item with a copy of its value, in the given order. One batch is in memory at a time. */
 export async function* readValues<Item extends UnreadValue>(
-  items: AsyncIterable<Item>,
+  items: AsyncIterable<Item> | Iterable<Item>,
   signal: AbortSignal,
 ): AsyncGenerator<readonly [Item, Buffer], void> {
   let reads = 0;
@@ -84,7 +84,7 @@ export async function* readValues<Item extends UnreadValue>(
   }
 }
 
-async function* inBatches<Item extends UnreadValue>(items: AsyncIterable<Item>): AsyncGenerator<Item[], void> {
+async function* inBatches<Item extends UnreadValue>(items: AsyncIterable<Item> | Iterable<Item>): AsyncGenerator<Item[], void> {
   let batch: Item[] = [];
   let bytes = 0;
   for await (const item of items) {

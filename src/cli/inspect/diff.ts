@@ -29,6 +29,7 @@ import { unifiedLines } from '../../inspect/unified-diff.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { jsonText, printJsonList } from '../output/json.ts';
 import { printNote } from '../output/terminal.ts';
+import { writeAll } from '../output/write-all.ts';
 import { chosenCluster, clusterSettings } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { DiffInvocation } from './flags.ts';
@@ -178,12 +179,13 @@ async function compare(
   const { ranges, kubernetes } = await resolveRanges(target, [before, after], signal);
   const beforeKeys = comparedKeysOf(before, after, sameHistory);
   const afterKeys = comparedKeysOf(after, before, sameHistory);
-  async function* found(): AsyncGenerator<Difference, void, undefined> {
-    for (const range of ranges) yield* differences(beforeKeys, afterKeys, { range, own: ownKeyFilter(range), sameHistory, signal, counts });
-    if (Object.values(counts).every((keys) => keys === 0)) warnOfNoMatch(invocation, target, kubernetes);
-  }
   /** Changed fields are not listed if the complete values are shown. */
   const fields = kubernetes && options.values !== true;
+  const comparison = { sameHistory, readsValuesOf: shownValuesOf(invocation, fields), signal, counts };
+  async function* found(): AsyncGenerator<Difference, void, undefined> {
+    for (const range of ranges) yield* differences(beforeKeys, afterKeys, { ...comparison, range, own: ownKeyFilter(range) });
+    if (Object.values(counts).every((keys) => keys === 0)) warnOfNoMatch(invocation, target, kubernetes);
+  }
   const exitCode = (): number => (options.exitCode === true && counts.added + counts.removed + counts.changed > 0 ? 1 : 0);
   const head = {
     before: before.json,
@@ -212,19 +214,25 @@ async function compare(
     return { exitCode: failed === 0 ? exitCode() : failed };
   }
   await output.write(`${titles.join('\n')}\n`);
-  let seen = 0;
-  for await (const difference of found()) {
-    seen += 1;
-    progress({ step: 'diff', message: `${count(seen, 'difference')} so far` });
-    const values = fields
-      ? await fieldLines(invocation, difference)
-      : options.values === true
-        ? await valueLines(invocation, difference)
-        : [];
-    await output.write(`${[differenceLine(difference), ...values].join('\n')}\n`);
+  async function* lines(): AsyncGenerator<string, void, undefined> {
+    let seen = 0;
+    for await (const difference of found()) {
+      seen += 1;
+      progress({ step: 'diff', message: `${count(seen, 'difference')} so far` });
+      yield `${differenceLine(difference)}\n`;
+      if (!fields && options.values !== true) continue;
+      const details = fields ? await fieldLines(invocation, difference) : await valueLines(invocation, difference);
+      if (details.length > 0) yield `${details.join('\n')}\n`;
+    }
   }
+  await writeAll(output, lines());
   await output.write(`${countsText(counts)}\n`);
   return { exitCode: exitCode() };
+}
+
+function shownValuesOf({ options }: DiffInvocation, fields: boolean): Difference['kind'][] {
+  if (options.values === true) return ['added', 'removed', 'changed'];
+  return fields && options.summary !== true ? ['changed'] : [];
 }
 
 function titleOf({ name, revision }: Side): string {

@@ -77,9 +77,16 @@ export class LiveRange {
 
   /** A key with its value; undefined when it did not exist at the revision. */
   async get(key: Buffer, signal: AbortSignal): Promise<KeyValue | undefined> {
-    const { revision } = await this.pin({ from: key, to: Buffer.concat([key, NUL]) }, signal);
-    const { records } = await this.#range({ key, revision }, signal);
-    return records.map(parseKeyValue)[0];
+    return (await this.getAll(key, key, signal))[0];
+  }
+
+  /** The keys from `first` to `last` with their values, in one request. The caller must know that they fit a page. */
+  async getAll(first: Buffer, last: Buffer, signal: AbortSignal): Promise<KeyValue[]> {
+    const to = Buffer.concat([last, NUL]);
+    const { revision } = await this.pin({ from: first, to }, signal);
+    const keys = first.equals(last) ? { key: first } : { key: first, rangeEnd: to };
+    const { records } = await this.#range({ ...keys, revision }, signal);
+    return records.map(parseKeyValue);
   }
 
   /** The number of all keys at the revision. */
