@@ -2,7 +2,7 @@
 import type { ClusterConfig } from '../config/types.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ClusterView } from '../etcd/types.ts';
-import { listInstances } from '../platform/instances/list.ts';
+import { shareInstances } from '../platform/instances/list.ts';
 import { matchInstances } from '../platform/instances/match.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { abortAfter } from '../util/timeouts.ts';
@@ -25,7 +25,7 @@ export function findLocalMembers(
   signal: AbortSignal,
 ): Promise<LocalMembers> {
   const find = async (deadline: AbortSignal): Promise<LocalMembers> => {
-    const instances = await listInstances(deadline);
+    const instances = await shareInstances(deadline);
     const clusterIds = view === undefined || view.members.length === 0 ? [] : [hex(view.clusterId)];
     const matches = await matchInstances(instances, { clusterIds, members: view?.members, endpoints }, deadline);
     return { instances, members: matches.map(({ member, instance }) => ({ name: member ?? instance.label, instance })) };

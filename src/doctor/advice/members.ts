@@ -7,7 +7,7 @@ import type { ClusterView, Member } from '../../etcd/types.ts';
 import { gatesFor } from '../../member/gates.ts';
 import { refusedBy } from '../../member/rules.ts';
 import { hasDocker, withDockerFacts } from '../../platform/instances/docker-facts.ts';
-import { listInstances } from '../../platform/instances/list.ts';
+import { shareInstances } from '../../platform/instances/list.ts';
 import { isGeneric } from '../../platform/instances/match.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { asFurtherWay, noteWith, type Step } from '../../step.ts';
@@ -259,7 +259,7 @@ const NEIGHBOR_NOTE = `if that is another project's etcd, do not send it your cr
  */
 export async function readDockerFacts(endpoints: readonly string[], signal: AbortSignal, root = '/'): Promise<DockerFacts | undefined> {
   if (!(await hasDocker(root))) return undefined;
-  const instances = await withDockerFacts(await listInstances(signal, root), undefined, signal, root);
+  const instances = await withDockerFacts(await shareInstances(signal, root), undefined, signal, root);
   const isDefault = endpoints.every((url) => isGeneric(url) && url.endsWith(':2379'));
   const meant = instances.filter(({ effective }) => isDefault || effective.clientUrls.some((url) => endpoints.includes(url)));
   // With TLS, this is rather a kubeadm node that has Docker installed, and has lost etcd's manifest.

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { podOf, unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
 import { fakeProcess } from '../../../test/support/fake-proc.ts';
-import { listInstances } from './list.ts';
+import { listInstances, shareInstances } from './list.ts';
 
 const host = useFakeHost();
 const list = () => listInstances(new AbortController().signal, host.root);
@@ -251,4 +251,16 @@ test.each([
 test("a shell's redirection is not the value of a flag", async () => {
   host.write(unit('ExecStart=/bin/sh -c "/opt/etcd --client-cert-auth >> /var/log/etcd.log 2>&1"'));
   expect((await list())[0]?.next?.settings).toEqual([{ name: 'client-cert-auth', value: 'true', source: 'flag' }]);
+});
+
+test('concurrent diagnoses share one listing, and one that gives up costs the others nothing', async () => {
+  const { signal } = new AbortController();
+  const [first, second] = await Promise.all([shareInstances(signal, host.root), shareInstances(signal, host.root)]);
+  expect(second).toBe(first);
+  expect(await shareInstances(signal, host.root)).not.toBe(first);
+
+  const givesUp = new AbortController();
+  const listings = [shareInstances(givesUp.signal, host.root), shareInstances(signal, host.root)];
+  givesUp.abort();
+  expect((await Promise.allSettled(listings)).map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
 });

@@ -22,6 +22,22 @@ export async function listInstances(signal: AbortSignal, root = '/'): Promise<Et
   return orAbort(withDefinitions(all, await orAbort(readEtcdProcesses(all, root), signal), signal, root), signal);
 }
 
+const listingsInProgress = new Map<string, Promise<EtcdInstance[]>>();
+
+/**
+ * Like {@link listInstances}, but joins a listing that is in progress, so that many unreachable clusters cost one
+ * listing. It is for diagnoses only: it can miss a change that the caller has just made.
+ */
+export async function shareInstances(signal: AbortSignal, root = '/'): Promise<EtcdInstance[]> {
+  const inProgress = listingsInProgress.get(root);
+  // That listing fails if its own caller gives up.
+  const shared = inProgress && (await orAbort(inProgress, signal).catch(() => undefined));
+  if (shared !== undefined) return shared;
+  const listing = listInstances(signal, root);
+  listingsInProgress.set(root, listing);
+  return listing.finally(() => listingsInProgress.delete(root));
+}
+
 /** Is faster than {@link listInstances}, because it reads units and manifests only for what the processes do not show. */
 export async function listRunningInstances(signal: AbortSignal, root = '/'): Promise<EtcdInstance[]> {
   const all = await orAbort(listProcesses(root, signal), signal);

@@ -365,9 +365,7 @@ test('a bucket that hangs costs only the clusters that share it', async () => {
 test('more unreachable clusters than the bound all get their line', async () => {
   const lost = Array.from({ length: 30 }, (_, index) => [`c${index}`, { endpoints: nowhere, dialTimeout: '1s' }] as const);
   const result = await site({ a: both().a, ...Object.fromEntries(lost) }).warden('status', '--cluster-only');
-  // Each lost cluster examines the host. On a starved one, that can make a read of the healthy cluster miss its 3 seconds.
-  const healthy: unknown = expect.stringMatching(/^a (?:ok|unknown)$/);
-  expect([result.code, overviewOf(result)]).toEqual([1, [...lost.map(([name]) => `${name} bad`), healthy]]);
+  expect([result.code, overviewOf(result)]).toEqual([1, [...lost.map(([name]) => `${name} bad`), 'a ok']]);
 });
 
 test('a signal during one backup starts no other, and keeps the earlier ones', async () => {
