@@ -36,7 +36,7 @@ function markAsUsed(directory: string): void {
 /** Several runs may do this concurrently. Each writes its own directory, and the first rename wins. */
 async function publish(directory: string): Promise<void> {
   const partial = `${directory}.${process.pid}`;
-  writeBundle(await bundleAsFiles(), partial);
+  writeBundle(await bundleAsFiles({ sourceMaps: false }), partial);
   cpSync(join(ROOT, 'package.json'), join(partial, 'package.json'));
   cpSync(join(ROOT, 'bin'), join(partial, 'bin'), { recursive: true });
   try {

@@ -31,17 +31,23 @@ const MODULE_URL_BANNER = `const ${MODULE_URL_NAME}=require('node:url').pathToFi
 /** The scripts of worker threads: see src/util/runtime/worker.ts. */
 const WORKERS = ['src/archive/hash-worker.ts', 'src/store/local/stat-worker.ts'];
 
+interface MapOptions {
+  /** Without source maps, the build is faster. Stack traces then name functions, but no lines of the source. */
+  readonly sourceMaps: boolean;
+}
+
+const WITH_MAPS: MapOptions = { sourceMaps: true };
+
 /** Builds the bundle for the single executable. */
 export function bundle(): Promise<Bundle> {
   // Code that uses `import.meta` never runs in the single executable.
-  return bundleFrom(['src/cli/executable.ts', ...WORKERS], { logOverride: { 'empty-import-meta': 'silent' } });
+  return bundleFrom(['src/cli/executable.ts', ...WORKERS], { logOverride: { 'empty-import-meta': 'silent' } }, WITH_MAPS);
 }
 
 /** Builds the bundle for one directory, in which the entry points of jobs and worker threads are next to the main module. */
-export function bundleAsFiles(): Promise<Bundle> {
-  return bundleFrom(['src/cli/main.ts', 'src/daemon/child-main.ts', ...WORKERS], {
-    define: { 'import.meta.url': MODULE_URL_NAME },
-  });
+export function bundleAsFiles(maps: MapOptions = WITH_MAPS): Promise<Bundle> {
+  const entryPoints = ['src/cli/main.ts', 'src/daemon/child-main.ts', ...WORKERS];
+  return bundleFrom(entryPoints, { define: { 'import.meta.url': MODULE_URL_NAME } }, maps);
 }
 
 /** Returns the package.json that src/version.ts reads in a bundle. The hash distinguishes builds with the same version. */
@@ -52,7 +58,11 @@ export function manifestOf(modules: Bundle['modules']): string {
 }
 
 /** Splits the code into chunks, because a single file would keep 10 MiB of source text in the idle daemon's memory. */
-async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'define' | 'logOverride'>): Promise<Bundle> {
+async function bundleFrom(
+  entryPoints: string[],
+  more: Pick<BuildOptions, 'define' | 'logOverride'>,
+  { sourceMaps }: MapOptions,
+): Promise<Bundle> {
   const options = { ...OPTIONS, ...MINIFY_OPTIONS, ...more };
   const { outputFiles, metafile, warnings } = await build({
     ...options,
@@ -73,7 +83,7 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
     metafile: true,
     write: false,
     // The second pass reads this source map and produces a combined one.
-    sourcemap: 'inline',
+    sourcemap: sourceMaps && 'inline',
   });
   const modules = new Map<string, string>();
   const maps = new Map<string, string>();
@@ -90,12 +100,12 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
       format: 'cjs',
       sourcefile: name,
       logOverride: { ...options.logOverride, 'commonjs-variable-in-esm': 'silent' },
-      sourcemap: 'external',
+      sourcemap: sourceMaps && 'external',
       supported: { 'dynamic-import': false },
       ...(text.includes(MODULE_URL_NAME) ? { banner: MODULE_URL_BANNER } : {}),
     });
     warnings.push(...more);
-    maps.set(`${name}.map`, map);
+    if (sourceMaps) maps.set(`${name}.map`, map);
     modules.set(name, metafile.inputs[entryPoint]?.format === 'cjs' ? code + NAMED_EXPORTS : code);
   }
   if (warnings.length > 0)
@@ -111,7 +121,7 @@ async function bundleFrom(entryPoints: string[], more: Pick<BuildOptions, 'defin
  */
 function withPlainExports(text: string): string {
   if (text.includes('__esm')) return text;
-  return text.replace(/\bexport\{([\w$, ]+)\};(?=\n\/\/# sourceMappingURL=)/, (_, list: string) => {
+  return text.replace(/\bexport\{([\w$, ]+)\};(?=\n(?:\/\/# sourceMappingURL=|$))/, (_, list: string) => {
     const properties = list.split(',').map((entry) => entry.split(' as ').toReversed().join(':'));
     return `module.exports={__esModule:true,${properties.join(',')}};`;
   });
