@@ -12,10 +12,7 @@ const released = new Map<string, string>();
 const readReleased = (path: string): string => released.get(path)!;
 
 beforeAll(async () => {
-  for (const path of [...REFERENCE_PAGES, 'package.json']) {
-    // The last release has all its pages in one directory.
-    released.set(path, await readFromCommit(LAST_RELEASE, path.replace('docs/reference/', 'docs/')));
-  }
+  for (const path of [...REFERENCE_PAGES, 'package.json']) released.set(path, await readFromCommit(LAST_RELEASE, path));
 });
 
 /** Returns the sections above the first one whose heading ends with the last release. */

@@ -5,8 +5,8 @@ import { run } from './processes.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** 2.0.0. Today's code keeps its promises, and opens what it has stored. docs/contributing/development.md says when it changes. */
-export const LAST_RELEASE = '2765dcd8';
+/** 3.0.0. Today's code keeps its promises, and opens what it has stored. docs/contributing/development.md says when it changes. */
+export const LAST_RELEASE = 'd2aa4961';
 
 /** @param path relative to the root of the repository */
 export async function readFromCommit(commit: string, path: string): Promise<string> {
