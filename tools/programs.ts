@@ -35,6 +35,11 @@ export function prometheusReleasesUnderTest(): readonly PrometheusRelease[] {
   return variants<PrometheusRelease>(['prometheus'], ['prometheus-3']);
 }
 
+/** Returns the releases of Patroni, as names in the setup table: the newer one, and with `npm run test:all` the older one too. */
+export function patroniReleasesUnderTest(): readonly ('patroni-3' | 'patroni-4')[] {
+  return variants(['patroni-4'], ['patroni-3']);
+}
+
 export type EtcdCommand = 'etcd' | 'etcdctl' | 'etcdutl';
 export type OtherCommand =
   | 'versitygw'
@@ -186,8 +191,8 @@ export function undeclaredMessage(name: string, declared: readonly string[]): st
 
 /**
  * Returns the binaries that an integration test file declares in its first line, as in `// @programs etcd-3.6
- * versitygw`. The names come from tools/setup/table.cjs, `etcd` stands for `minorsUnderTest()`, and `prometheus` for
- * `prometheusReleasesUnderTest()`.
+ * versitygw`. The names come from tools/setup/table.cjs, `etcd` stands for `minorsUnderTest()`, and `prometheus` and
+ * `patroni` for their releases under test.
  */
 export function declaredPrograms(text: string): readonly string[] {
   return /^\/\/ @programs (.+)\n/.exec(text)?.[1]?.trim().split(/\s+/) ?? [];
@@ -196,6 +201,7 @@ export function declaredPrograms(text: string): readonly string[] {
 export function expandPrograms(names: readonly string[]): readonly string[] {
   return names.flatMap((name): string | readonly string[] => {
     if (name === 'etcd') return minorsUnderTest().map((minor) => `etcd-${minor}`);
+    if (name === 'patroni') return patroniReleasesUnderTest();
     return name === 'prometheus' ? prometheusReleasesUnderTest() : selectedVariantOf(name);
   });
 }

@@ -1,3 +1,4 @@
+# Runs the checks of `.ci/run` in parts.
 name: CI
 
 on:
@@ -15,8 +16,21 @@ concurrency:
 
 jobs:
   test:
+    name: ${{ matrix.part }}
+    strategy:
+      # One run should show every failure.
+      fail-fast: false
+      matrix:
+        part:
+          - npm test
+          - npm run test:slow -- unit-long
+          - npm run test:slow -- integration --shard=1/3
+          - npm run test:slow -- integration --shard=2/3
+          - npm run test:slow -- integration --shard=3/3
+          - npm run test:slow -- nodes --shard=1/2
+          - npm run test:slow -- nodes --shard=2/2
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 90
     container:
       # Setup unpacks Debian packages. The test nodes need root and namespaces. Docker's own /dev/shm is noexec, so
       # tests would not use it.
@@ -36,4 +50,9 @@ jobs:
           # version that the tests have passed with.
           go-version: '1.26'
           cache-dependency-path: tools/go/*/go.sum
-      - run: .ci/run
+      # The directory of a binary that Go builds ends with a version and a hash of its pins. The nightly workflow builds them anew.
+      - uses: actions/cache@v5
+        with:
+          path: ~/.cache/etcd-warden/tools/*.*.*-[0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f]
+          key: go-binaries-${{ runner.arch }}-${{ strategy.job-index }}-${{ hashFiles('tools/go/**', 'tools/setup/**') }}
+      - run: ${{ matrix.part }}

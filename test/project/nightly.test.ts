@@ -2,24 +2,49 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { checksOf } from '../../tools/tests/checks.ts';
+import { checksOf, EXTENDED_FILES, SHORT_NODES_FILES, type Suite } from '../../tools/tests/checks.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
-const nightly = parse(read('.github/workflows/nightly.yml')) as {
-  on: object;
-  jobs: { test: { strategy: { matrix: { part: string[] } }; steps: { run?: string }[] } };
-};
+interface ShardedWorkflow {
+  readonly on: object;
+  readonly jobs: { test: { strategy: { matrix: { part: string[] } }; steps: { run?: string }[] } };
+}
 
-test('the parts of the nightly workflow cover each check of test:all once', () => {
+const nightly = parse(read('.github/workflows/nightly.yml')) as ShardedWorkflow;
+const ci = parse(read('.github/workflows/ci.yml')) as ShardedWorkflow;
+
+function expectEachCheckOnce(parts: readonly string[], suite: Suite): void {
   const shardsByCheck = new Map<string, string[]>();
-  for (const part of nightly.jobs.test.strategy.matrix.part) {
+  for (const part of parts) {
     const [names = '', shard = '1/1'] = part.split(' --shard=');
     for (const name of names.split(' ')) shardsByCheck.set(name, [...(shardsByCheck.get(name) ?? []), shard]);
   }
-  expect([...shardsByCheck.keys()]).toEqual(checksOf('all', { hasSupportChanged: true }).map(({ name }) => name));
+  expect([...shardsByCheck.keys()]).toEqual(checksOf(suite, { hasSupportChanged: true }).map(({ name }) => name));
   for (const shards of shardsByCheck.values()) expect(shards).toEqual(shards.map((_, index) => `${index + 1}/${shards.length}`));
+}
+
+test('the parts of the nightly workflow cover each check of test:all once', () => {
+  expectEachCheckOnce(nightly.jobs.test.strategy.matrix.part, 'all');
+});
+
+test('the parts of the CI workflow cover each check of .ci/run once', () => {
+  const [quick, ...slow] = ci.jobs.test.strategy.matrix.part;
+  expect(quick).toBe('npm test');
+  expectEachCheckOnce(
+    slow.map((part) => part.replace('npm run test:slow -- ', '')),
+    'slow',
+  );
+});
+
+test('.ci/run has each test that ARCHITECTURE.md names for a harm, and the test of the last release', () => {
+  const harms = read('ARCHITECTURE.md').split('\n## Harms\n')[1]!;
+  const named = [...harms.matchAll(/\]\(([\w/-]+\.test\.ts)\)/g)].map(([, path]) => path!);
+  expect(named.length).toBeGreaterThanOrEqual(7);
+  const isLeftOut = (path: string): boolean =>
+    path.startsWith('test/nodes/') ? !SHORT_NODES_FILES.includes(path) : EXTENDED_FILES.includes(path);
+  expect([...named, 'test/integration/compatibility/last-release.test.ts'].filter(isLeftOut)).toEqual([]);
 });
 
 test('a release needs the nightly workflow to pass on its tag', () => {

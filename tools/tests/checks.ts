@@ -48,7 +48,6 @@ export const EXTENDED_FILES = [
   'backup/limits', // doctor/backups, backup/safeguards
   'backup/locks', // etcd/coordination
   'backup/other-names', // backup/safeguards
-  'backup/other-owner', // backup/clones
   'backup/power-loss', // backup/crash
   'backup/same-ids', // backup/clones
   'backup/slow-stores', // backup/several-stores
@@ -58,7 +57,6 @@ export const EXTENDED_FILES = [
   'cli/restore-plan', // restore/plan
   'cli/slips', // cli/file-names, cli/restore
   'cli/unattended', // cli/backup, systemd-once on nodes
-  'compatibility/last-release', // compatibility/stored-data, for earlier releases
   'daemon/causes', // daemon/daemon, doctor/certificates
   'daemon/handover', // etcd/coordination
   'daemon/once', // systemd-once and tutorial-cronjob on nodes
@@ -114,7 +112,6 @@ export const EXTENDED_FILES = [
   'restore/lost-restore', // restore/emptied
   'restore/member-traces', // restore/damaged-database
   'restore/other-tool', // backup/history, restore/check
-  'restore/patroni', // restore/leader-keys
   'restore/plan-reading', // restore/plan
   'restore/pods-quota', // restore/quota
   'restore/survivor-variants', // restore/survivor

@@ -7,6 +7,7 @@ import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, syml
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
+import { isEveryVariantTested, variants } from '../../../tools/programs.ts';
 import { OPENSSH_KEY, OPENSSH_PUBLIC } from '../../support/backups/signing-keys.ts';
 import { churnUntil } from '../../support/etcd/churn.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
@@ -40,6 +41,8 @@ interface Listed {
   readonly window?: { readonly last: { readonly revision: string }; readonly gaps: readonly Settings[] };
 }
 
+/** CI covers backups, the change log, the record of runs, a restore and the configuration. */
+const isExtended = isEveryVariantTested();
 const QUOTA = 16 * 2 ** 20;
 const root = temporaryDirectory('last-release');
 const executables: Record<Release, string> = { today: WARDEN, last: '' };
@@ -182,50 +185,56 @@ test.concurrent('both releases add to one record of runs, and each reports the r
   context.expect(await host.run('last', 'report')).toMatchObject(report);
 });
 
-test.concurrent('the source of a signed drill outlasts a run of the last release, and finds the store after a rename', async (context) => {
-  const host = new Host(context, { ...encryptedAndSigned, drill: { sharedDisk: true }, retention: { keepLast: 2 } });
-  const etcd = await host.startEtcd('original');
-  const id = await host.backUp('last');
-  await host.run('today', 'drill');
-  const [record] = globSync(join(host.store, 'main/checks', id, '*-drill-*'));
-  context.expect(JSON.parse(readFileSync(record!, 'utf8'))).toHaveProperty('source.address');
-  await host.backUp('last', '--prune');
-  await host.agreedView();
+test.concurrent.runIf(isExtended)(
+  'the source of a signed drill outlasts a run of the last release, and finds the store after a rename',
+  async (context) => {
+    const host = new Host(context, { ...encryptedAndSigned, drill: { sharedDisk: true }, retention: { keepLast: 2 } });
+    const etcd = await host.startEtcd('original');
+    const id = await host.backUp('last');
+    await host.run('today', 'drill');
+    const [record] = globSync(join(host.store, 'main/checks', id, '*-drill-*'));
+    context.expect(JSON.parse(readFileSync(record!, 'utf8'))).toHaveProperty('source.address');
+    await host.backUp('last', '--prune');
+    await host.agreedView();
 
-  host.use(etcd.endpoint, { stores: { renamed: { type: 'local', path: host.store } } });
-  context.expect(JSON.stringify(await host.run('today', 'status'))).toMatch(drillSuccessOf(id));
-});
+    host.use(etcd.endpoint, { stores: { renamed: { type: 'local', path: host.store } } });
+    context.expect(JSON.stringify(await host.run('today', 'status'))).toMatch(drillSuccessOf(id));
+  },
+);
 
-test.concurrent("the last release leaves a daemon's record of notifications alone, and the daemon ends its problems", async (context) => {
-  const receiver = await startReceiver();
-  context.onTestFinished(() => receiver.close());
-  const host = new Host(context, { backup: { schedule: '*/5 * * * * *', retries: 0 } });
-  const etcd = await host.startEtcd('original');
-  const [port] = await freePorts(1);
-  const notify = { webhookUrlFile: writeSecret('webhook-daemon', receiver.url), after: '1s' };
-  host.use(etcd.endpoint, { notify, http: { listen: `127.0.0.1:${port}` } });
-  const countRecords = async (): Promise<number> =>
-    (await etcd.etcdctl('get', '/etcd-warden/notified/', '--prefix')).split('backup-failed').length - 1;
-  async function runDaemonUntil(records: number): Promise<void> {
-    const daemon = startWarden(['run', '--config', host.config], { timeoutMs: 120_000 });
-    context.onTestFinished(() => daemon.kill('SIGKILL'));
-    await until(async () => (await countRecords()) === records, daemon.stderr, { timeoutMs: 90_000 });
-    daemon.kill('SIGTERM');
-    await daemon.done;
-  }
+test.concurrent.runIf(isExtended)(
+  "the last release leaves a daemon's record of notifications alone, and the daemon ends its problems",
+  async (context) => {
+    const receiver = await startReceiver();
+    context.onTestFinished(() => receiver.close());
+    const host = new Host(context, { backup: { schedule: '*/5 * * * * *', retries: 0 } });
+    const etcd = await host.startEtcd('original');
+    const [port] = await freePorts(1);
+    const notify = { webhookUrlFile: writeSecret('webhook-daemon', receiver.url), after: '1s' };
+    host.use(etcd.endpoint, { notify, http: { listen: `127.0.0.1:${port}` } });
+    const countRecords = async (): Promise<number> =>
+      (await etcd.etcdctl('get', '/etcd-warden/notified/', '--prefix')).split('backup-failed').length - 1;
+    async function runDaemonUntil(records: number): Promise<void> {
+      const daemon = startWarden(['run', '--config', host.config], { timeoutMs: 120_000 });
+      context.onTestFinished(() => daemon.kill('SIGKILL'));
+      await until(async () => (await countRecords()) === records, daemon.stderr, { timeoutMs: 90_000 });
+      daemon.kill('SIGTERM');
+      await daemon.done;
+    }
 
-  writeFileSync(host.store, 'not a directory');
-  await runDaemonUntil(1);
-  await host.attempt('last', 'run', '--once');
-  context.expect(await countRecords()).toBe(2);
-  rmSync(host.store);
-  await runDaemonUntil(0);
-  await host.run('last', 'run', '--once');
-  context.expect(await countRecords()).toBe(0);
-});
+    writeFileSync(host.store, 'not a directory');
+    await runDaemonUntil(1);
+    await host.attempt('last', 'run', '--once');
+    context.expect(await countRecords()).toBe(2);
+    rmSync(host.store);
+    await runDaemonUntil(0);
+    await host.run('last', 'run', '--once');
+    context.expect(await countRecords()).toBe(0);
+  },
+);
 
 describe.concurrent('after an upgrade', () => {
-  test("the daemon's last listing shows that a backup was deleted since", async (context) => {
+  test.runIf(isExtended)("the daemon's last listing shows that a backup was deleted since", async (context) => {
     const host = new Host(context, { retention: { keepLast: 5 } });
     const etcd = await host.startEtcd('original');
     const deleted = await host.backUp('last');
@@ -247,7 +256,7 @@ describe.concurrent('after an upgrade', () => {
     context.expect((await host.attempt('last', 'status')).stdout).toContain('backups-lost');
   });
 
-  test('a dismissal that a read-only store has rejected is found in the state directory', async (context) => {
+  test.runIf(isExtended)('a dismissal that a read-only store has rejected is found in the state directory', async (context) => {
     await using owner = await startGateway();
     await owner.createBucket('shared');
     const host = new Host(context);
@@ -268,7 +277,7 @@ describe.concurrent('after an upgrade', () => {
     context.expect((await host.attempt('today', 'status')).json<Settings>()).toMatchObject({ dismissed: ['main'] });
   });
 
-  test('a signed drill counts, and its record disturbs nothing once its backup is gone', async (context) => {
+  test.runIf(isExtended)('a signed drill counts, and its record disturbs nothing once its backup is gone', async (context) => {
     const host = new Host(context, { ...encryptedAndSigned, drill: { sharedDisk: true } });
     await host.startEtcd('original');
     const id = await host.backUp('last');
@@ -278,7 +287,7 @@ describe.concurrent('after an upgrade', () => {
     context.expect((await host.agreedView()).backups).toHaveLength(1);
   });
 
-  test.for(['plain', 'encrypted and signed'])('%s backups keep their checks, holds and key indexes', async (kind, context) => {
+  test.for(variants(['encrypted and signed'], ['plain']))('%s backups keep their checks, holds and key indexes', async (kind, context) => {
     const host = new Host(context, kind === 'plain' ? {} : encryptedAndSigned);
     const etcd = await host.startEtcd('original');
     await etcd.fill(20);
@@ -342,7 +351,7 @@ describe.concurrent('after an upgrade', () => {
     expect(await host.agreedView()).toMatchObject({ generations: [{ released: true }, { accepted: true }], wouldRemove: old });
   });
 
-  test('a rebuilt cluster is refused until it is accepted', async (context) => {
+  test.runIf(isExtended)('a rebuilt cluster is refused until it is accepted', async (context) => {
     const host = new Host(context, encryptedAndSigned);
     const original = await host.startEtcd('original');
     await original.fill(20);
@@ -357,7 +366,7 @@ describe.concurrent('after an upgrade', () => {
     expect(await host.agreedView()).toMatchObject({ generations: [{ released: false }, { accepted: true }], wouldRemove: [older] });
   });
 
-  test('a clone stays a clone, until accept-cluster prefers it', async (context) => {
+  test.runIf(isExtended)('a clone stays a clone, until accept-cluster prefers it', async (context) => {
     const host = new Host(context);
     let original = await host.startEtcd('original');
     await original.fill(5);
@@ -381,36 +390,39 @@ describe.concurrent('after an upgrade', () => {
     expect(await host.run('today', 'show', 'latest')).toMatchObject({ id: ofClone });
   });
 
-  test('an unmounted disk is noticed by the state directory, and its notification is neither repeated nor forgotten', async (context) => {
-    const receiver = await startReceiver();
-    context.onTestFinished(() => receiver.close());
-    const host = new Host(context);
-    const etcd = await host.startEtcd('original');
-    host.use(etcd.endpoint, { notify: { webhookUrlFile: writeSecret('webhook', receiver.url) } });
-    await etcd.fill(5);
-    await host.backUp('last');
-    const notified = (): string[] =>
-      receiver.heard
-        .splice(0)
-        .flatMap(({ body }) => (JSON.parse(body) as { notices: { code: string; status: string }[] }).notices)
-        .map(({ code, status }) => `${status} ${code}`);
+  test.runIf(isExtended)(
+    'an unmounted disk is noticed by the state directory, and its notification is neither repeated nor forgotten',
+    async (context) => {
+      const receiver = await startReceiver();
+      context.onTestFinished(() => receiver.close());
+      const host = new Host(context);
+      const etcd = await host.startEtcd('original');
+      host.use(etcd.endpoint, { notify: { webhookUrlFile: writeSecret('webhook', receiver.url) } });
+      await etcd.fill(5);
+      await host.backUp('last');
+      const notified = (): string[] =>
+        receiver.heard
+          .splice(0)
+          .flatMap(({ body }) => (JSON.parse(body) as { notices: { code: string; status: string }[] }).notices)
+          .map(({ code, status }) => `${status} ${code}`);
 
-    // A link to another directory stands for the empty mount point.
-    renameSync(host.store, join(host.directory, 'unmounted'));
-    mkdirSync(join(host.directory, 'mount-point'));
-    symlinkSync(join(host.directory, 'mount-point'), host.store);
-    await host.attempt('last', 'run', '--once');
-    expect(notified()).toContain('firing store-missing');
-    expect((await host.attempt('today', 'run', '--once')).stdout).toContain('store-missing');
-    expect(notified()).not.toContain('firing store-missing');
+      // A link to another directory stands for the empty mount point.
+      renameSync(host.store, join(host.directory, 'unmounted'));
+      mkdirSync(join(host.directory, 'mount-point'));
+      symlinkSync(join(host.directory, 'mount-point'), host.store);
+      await host.attempt('last', 'run', '--once');
+      expect(notified()).toContain('firing store-missing');
+      expect((await host.attempt('today', 'run', '--once')).stdout).toContain('store-missing');
+      expect(notified()).not.toContain('firing store-missing');
 
-    rmSync(host.store);
-    renameSync(join(host.directory, 'unmounted'), host.store);
-    await host.run('today', 'run', '--once');
-    expect(notified()).toContain('resolved store-missing');
-  });
+      rmSync(host.store);
+      renameSync(join(host.directory, 'unmounted'), host.store);
+      await host.run('today', 'run', '--once');
+      expect(notified()).toContain('resolved store-missing');
+    },
+  );
 
-  test('the maintenance record in etcd keeps the last cut and defragmentation', async (context) => {
+  test.runIf(isExtended)('the maintenance record in etcd keeps the last cut and defragmentation', async (context) => {
     await using cluster = await startCluster({ minor: '3.6', members: 1, quotaBackendBytes: QUOTA });
     const host = new Host(context, { maintenance: { allowSingleMember: true } });
     host.use(cluster.endpoints[0]!);
@@ -439,7 +451,7 @@ describe.concurrent('after an upgrade', () => {
     expect(Object.values(defrags)).toMatchObject(Object.values(written.defrags).map(({ atMs }) => ({ atMs })));
   });
 
-  test('the known members in the state directory outlast a run of the other release', async (context) => {
+  test.runIf(isExtended)('the known members in the state directory outlast a run of the other release', async (context) => {
     await using cluster = await startCluster({ minor: '3.6', members: 3 });
     const host = new Host(context, { maintenance: { enabled: false } });
     host.use(cluster.endpoints[0]!);
@@ -450,7 +462,7 @@ describe.concurrent('after an upgrade', () => {
     await host.run('today', 'run', '--once');
   });
 
-  test('status finds the active daemon in its leader key', async (context) => {
+  test.runIf(isExtended)('status finds the active daemon in its leader key', async (context) => {
     const host = new Host(context);
     const etcd = await host.startEtcd('original');
     const [port] = await freePorts(1);
@@ -468,7 +480,7 @@ describe.concurrent('after an upgrade', () => {
     await daemon.done;
   });
 
-  test('a failed run leaves no state that keeps the next backup from working', async (context) => {
+  test.runIf(isExtended)('a failed run leaves no state that keeps the next backup from working', async (context) => {
     const host = new Host(context);
     await host.startEtcd('original');
     writeFileSync(host.store, 'not a directory');

@@ -1,10 +1,10 @@
-// @programs etcd-3.6 patroni-3 patroni-4
+// @programs etcd-3.6 patroni
 /** etcd is lost while a standby of Patroni lacks committed rows. After a restore, the node that has them must lead. */
 import { mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { program } from '../../../tools/programs.ts';
+import { isEveryVariantTested, patroniReleasesUnderTest, program } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { createPatroniNode, type PatroniNode, unpackPatroni } from '../../support/restore/patroni.ts';
 import { run } from '../../support/processes.ts';
@@ -33,10 +33,11 @@ const SITUATIONS = Object.entries<Situation>({
   'a synchronous failover, and a restarted standby': { ...SYNCHRONOUS, switchover: 'since the backup', restartsStandby: true },
 });
 
-describe.each([
-  ['Patroni 3.0', program('patroni-3'), ['standby']],
-  ['Patroni 4.0', program('patroni-4'), ['standby', 'primary']],
-] as const)('%s', (_, archive, orders) => {
+/** CI runs only the power cut. */
+const isExtended = isEveryVariantTested();
+
+describe.each(patroniReleasesUnderTest())('%s', (release) => {
+  const orders = release === 'patroni-3' ? ['standby'] : ['standby', 'primary'];
   let root: string;
   let etcd: Cluster;
   let primary: PatroniNode;
@@ -47,7 +48,7 @@ describe.each([
 
   beforeAll(async () => {
     root = temporaryDirectory('patroni', tmpdir());
-    await unpackPatroni(archive, root);
+    await unpackPatroni(program(release), root);
   });
   afterAll(() => removeDirectory(root));
   afterEach(async () => {
@@ -152,7 +153,7 @@ describe.each([
     return leader.sql('select count(*) from t');
   }
 
-  describe.each(orders)('if the %s returns first', (first) => {
+  describe.runIf(isExtended).each(orders)('if the %s returns first', (first) => {
     test.each(SITUATIONS)('no row is lost with %s', async (_name, situation) => {
       await loseEtcd(situation);
       if (situation.restartsStandby) await standby.kill();
@@ -175,7 +176,7 @@ describe.each([
     expect(await readRowsOfLeader()).toBe(ROWS);
   });
 
-  test('the marker is needed: without it, a standby does not wait for a primary that is down', async () => {
+  test.runIf(isExtended)('the marker is needed: without it, a standby does not wait for a primary that is down', async () => {
     await loseEtcd({});
     await primary.kill();
     await restore('--without', '/service/demo/status');
@@ -183,7 +184,7 @@ describe.each([
     expect(await readRowsOfLeader()).toBe('0');
   });
 
-  test('with a password, Patroni leads again without a restart', async () => {
+  test.runIf(isExtended)('with a password, Patroni leads again without a restart', async () => {
     await loseEtcd({ logsIn: true });
     const deletion = await restore(...login);
     for (const node of [standby, primary]) await connect(node);
@@ -191,7 +192,7 @@ describe.each([
     expect(await readRowsOfLeader()).toBe(ROWS);
   });
 
-  test('with a password and no bump, Patroni leads again after the restart that the restore prints', async () => {
+  test.runIf(isExtended)('with a password and no bump, Patroni leads again after the restart that the restore prints', async () => {
     await loseEtcd({ logsIn: true });
     const deletion = await restore('--no-bump', ...login);
     for (const node of [standby, primary]) {
@@ -202,7 +203,7 @@ describe.each([
     expect(await readRowsOfLeader()).toBe(ROWS);
   });
 
-  test('with kept keys and a password, the primary leads again if it restarts while the standby is stopped', async () => {
+  test.runIf(isExtended)('with kept keys and a password, the primary leads again if it restarts while the standby is stopped', async () => {
     await loseEtcd({ ...SYNCHRONOUS, logsIn: true });
     expect(await restore('--keep-leader-keys', ...login)).toBeUndefined();
     for (const node of [standby, primary]) await node.kill();
@@ -210,7 +211,7 @@ describe.each([
     expect(await readRowsOfLeader()).toBe(ROWS);
   });
 
-  test('a manual failover elects a primary that the restored key failsafe does not list', async () => {
+  test.runIf(isExtended)('a manual failover elects a primary that the restored key failsafe does not list', async () => {
     await loseEtcd({ settings: { failsafe_mode: true } });
     await primary.kill();
     const deletion = await restore();
@@ -222,7 +223,7 @@ describe.each([
     expect(await readRowsOfLeader()).toBe(ROWS);
   });
 
-  test('the omission is needed: with the old key sync, the standby ignores that the primary is ahead', async () => {
+  test.runIf(isExtended)('the omission is needed: with the old key sync, the standby ignores that the primary is ahead', async () => {
     await loseEtcd(SYNCHRONOUS);
     await restore('--keep-leader-keys', '--without', '/service/demo/leader');
     await connect(standby);
