@@ -4,7 +4,7 @@ import { WardenError } from '../errors.ts';
 import { LiveValues } from './live-values.ts';
 
 const { signal } = new AbortController();
-const KEYS = Array.from({ length: 1000 }, (_, at) => Buffer.from(`/app/${String(at).padStart(4, '0')}`));
+const KEYS: Buffer[] = Array.from({ length: 1000 }, (_, at) => Buffer.from(`/app/${String(at).padStart(4, '0')}`));
 
 /**
  * Reads every `step`th value of the first `keys` keys. Only those were written after the backup.

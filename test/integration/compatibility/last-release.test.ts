@@ -185,9 +185,9 @@ test.concurrent('both releases add to one record of runs, and each reports the r
   context.expect(await host.run('last', 'report')).toMatchObject(report);
 });
 
-test.concurrent.runIf(isExtended)(
-  'the source of a signed drill outlasts a run of the last release, and finds the store after a rename',
-  async (context) => {
+test
+  .runIf(isExtended)
+  .concurrent('the source of a signed drill outlasts a run of the last release, and finds the store after a rename', async (context) => {
     const host = new Host(context, { ...encryptedAndSigned, drill: { sharedDisk: true }, retention: { keepLast: 2 } });
     const etcd = await host.startEtcd('original');
     const id = await host.backUp('last');
@@ -199,12 +199,11 @@ test.concurrent.runIf(isExtended)(
 
     host.use(etcd.endpoint, { stores: { renamed: { type: 'local', path: host.store } } });
     context.expect(JSON.stringify(await host.run('today', 'status'))).toMatch(drillSuccessOf(id));
-  },
-);
+  });
 
-test.concurrent.runIf(isExtended)(
-  "the last release leaves a daemon's record of notifications alone, and the daemon ends its problems",
-  async (context) => {
+test
+  .runIf(isExtended)
+  .concurrent("the last release leaves a daemon's record of notifications alone, and the daemon ends its problems", async (context) => {
     const receiver = await startReceiver();
     context.onTestFinished(() => receiver.close());
     const host = new Host(context, { backup: { schedule: '*/5 * * * * *', retries: 0 } });
@@ -230,8 +229,7 @@ test.concurrent.runIf(isExtended)(
     await runDaemonUntil(0);
     await host.run('last', 'run', '--once');
     context.expect(await countRecords()).toBe(0);
-  },
-);
+  });
 
 describe.concurrent('after an upgrade', () => {
   test.runIf(isExtended)("the daemon's last listing shows that a backup was deleted since", async (context) => {
