@@ -5,6 +5,7 @@ import { WardenError } from '../errors.ts';
 import { lineOf } from '../step.ts';
 import { command } from '../util/quote.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
+import { isStandaloneContainer } from '../util/container.ts';
 import { advise } from './advice.ts';
 import { nextSteps } from './urgency.ts';
 import { evaluateMembers } from './members/evaluate.ts';
@@ -153,6 +154,13 @@ test('if authentication fails because quorum is lost, the members are started', 
     notes: expect.arrayContaining([expect.stringContaining('If etcd already runs')]),
     why: 'etcd cannot authenticate users, because the cluster has no quorum',
   });
+});
+
+test('an outage on an unknown platform has the usual start command, unless the cluster may be healthy', () => {
+  const notesOf = (finding: Finding): string =>
+    JSON.stringify(nextSteps(advise([finding], { ...FACTS, view: undefined, host: undefined, docker: undefined })));
+  expect(notesOf({ code: 'no-quorum', measured: '' }).includes('systemctl start etcd')).toBe(!isStandaloneContainer());
+  expect(notesOf({ code: 'cluster-unreachable', measured: '', isCutOff: true })).not.toContain('systemctl');
 });
 
 test('an endpoint that belongs to no member gets a step too', () => {

@@ -25,7 +25,8 @@ import { type AdviceFacts, type Adviser, type DockerFacts, withoutLock } from '.
 export const quorumSteps: Adviser = ({ measured, summary = measured }, facts) => {
   const { view } = facts;
   if (facts.docker?.areAllRunning === true) return reachContainerSteps(facts);
-  if (view === undefined) return [...reachContainerSteps(facts), startAllStep(summary, facts), ...lastResorts(facts)];
+  if (view === undefined)
+    return [...reachContainerSteps(facts), withUsualCommand(startAllStep(summary, facts), facts), ...lastResorts(facts)];
   // Only the members that respond are known then, so the size of a majority is unknown.
   if (view.listed === undefined && view.silent.length > 0) return [unreachableEndpointsStep(view), ...lastResorts(facts)];
   const voters = votersOf(view).toSorted(byName);
@@ -65,9 +66,7 @@ function reachStep({ endpoints }: AdviceFacts): Step {
 }
 
 /** No member responds, so the member list is unknown. */
-function startAllStep(why: string, facts: AdviceFacts): Step {
-  const { endpoints, host } = facts;
-  const mayBeUnit = (host === undefined || host.platform === 'plain') && !isUnderDocker(facts);
+function startAllStep(why: string, { endpoints, host }: AdviceFacts): Step {
   const commands = startCommands(host);
   const [only = ''] = endpoints;
   return {
@@ -77,7 +76,6 @@ function startAllStep(why: string, facts: AdviceFacts): Step {
     where: plural(endpoints.length, `the host of ${only}`, "each member's host"),
     commands,
     notes: [
-      ...(mayBeUnit ? [noteWith('if systemd runs it', command('systemctl', 'start', 'etcd'))] : []),
       'the members keep their data. If etcd already runs, it may hang: run `etcd-warden doctor` on its host',
       ...(endpoints.length === 1
         ? [`only ${only} was queried: if the cluster has other members, list them with --endpoints, and retry`]
@@ -85,6 +83,13 @@ function startAllStep(why: string, facts: AdviceFacts): Step {
     ],
     ...(commands.length === 0 ? { decision: true } : {}),
   };
+}
+
+/** Without a known way to start etcd, the first command on a screen would be that of a last resort. */
+function withUsualCommand(step: Step, facts: AdviceFacts): Step {
+  const { platform = 'plain' } = facts.host ?? {};
+  if (platform !== 'plain' || isUnderDocker(facts)) return step;
+  return { ...step, notes: [noteWith('if systemd runs it', command('systemctl', 'start', 'etcd')), ...(step.notes ?? [])] };
 }
 
 function unreachableEndpointsStep({ silent }: ClusterView): Step {

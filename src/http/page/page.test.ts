@@ -64,7 +64,7 @@ describe('the summary agrees with the details', () => {
     const short = clusterOf('prod', { verdict: 'warn', protection: 'limited', findings: [{ ...failed, isShortfall: true }] });
     const limited = clusterOf('prod', { verdict: 'warn', protection: 'limited', findings: [{ code: 'store-ephemeral', measured: '' }] });
     const publicText = (cluster: typeof healthy): string => textOf(...withoutDetails(modelOf([cluster])).clusters);
-    expect(headlineOf(modelOf([failing]))).toBe('The last backup of prod failed');
+    expect(headlineOf(modelOf([failing]))).toBe('prod: the last backup failed');
     expect(publicText(short)).toContain('prod is only partly protected The newest backup falls short of its configuration.');
     expect(publicText(limited)).toContain('prod is only partly protected Backups are on no persistent volume.');
     expect(textOf(short) + textOf(limited)).not.toContain('Protected for');

@@ -187,7 +187,7 @@ function summarizeLimits(limited: readonly PageCluster[]): PageSummary {
 function summarizeFailures(failing: readonly PageCluster[]): PageSummary {
   return {
     verdict: 'warn',
-    headline: `The last backup of ${namesOf(failing)} failed`,
+    headline: `${namesOf(failing)}: ${FINDINGS['backup-failed'].title}`,
     detail: 'An earlier backup is still recent enough.',
     lead: leadOf(failing, ({ findings: [{ code }] }) => code === 'backup-failed'),
   };
