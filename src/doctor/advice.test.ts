@@ -5,7 +5,6 @@ import { WardenError } from '../errors.ts';
 import { lineOf } from '../step.ts';
 import { command } from '../util/quote.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
-import { isStandaloneContainer } from '../util/container.ts';
 import { advise } from './advice.ts';
 import { nextSteps } from './urgency.ts';
 import { evaluateMembers } from './members/evaluate.ts';
@@ -159,7 +158,7 @@ test('if authentication fails because quorum is lost, the members are started', 
 test('an outage on an unknown platform has the usual start command, unless the cluster may be healthy', () => {
   const notesOf = (finding: Finding): string =>
     JSON.stringify(nextSteps(advise([finding], { ...FACTS, view: undefined, host: undefined, docker: undefined })));
-  expect(notesOf({ code: 'no-quorum', measured: '' }).includes('systemctl start etcd')).toBe(!isStandaloneContainer());
+  expect(notesOf({ code: 'no-quorum', measured: '' })).toContain('systemctl start etcd');
   expect(notesOf({ code: 'cluster-unreachable', measured: '', isCutOff: true })).not.toContain('systemctl');
 });
 

@@ -5,7 +5,7 @@ import { capitalize, count, listText, plural, times } from '../../util/words.ts'
 import { formatBytes } from '../../util/units.ts';
 import { problemList } from './findings.ts';
 import { ago, type Content, exactly, formatSpan, html, type Html, icon, name, prose, tableContent, VERDICT_LABELS } from './html.ts';
-import type { PageCluster, PageEtcd, PageJob, PageMember, PageStore } from './model.ts';
+import type { PageCluster, PageEtcd, PageJob, PageMember } from './model.ts';
 import { isUnlisted, type Lead, newestLabelOf, problemsBeside, uncheckedText } from './summary.ts';
 import { gapList, timeline } from './timeline.ts';
 
