@@ -208,13 +208,18 @@ const PAGE_CACHE_BYTES = 2 << 20;
 /**
  * Independent lookups run concurrently, because each page may cost a round trip. Their errors keep a fixed order.
  * @param file must allow concurrent reads
+ * @param options.lacksKubernetes a scan has shown that already, so no records are sampled
  */
-export async function summarizeSnapshot(file: RandomAccess, signal: AbortSignal): Promise<SnapshotSummary> {
+export async function summarizeSnapshot(
+  file: RandomAccess,
+  signal: AbortSignal,
+  { lacksKubernetes = false } = {},
+): Promise<SnapshotSummary> {
   const db = await openBolt(withPageCache(file), signal);
   const [head, auth, first, { members, removed }] = await allInOrder([
     readHead(db, signal),
     isAuthEnabled(db, signal),
-    readSample(db, 0n, signal),
+    lacksKubernetes ? Promise.resolve(undefined) : readSample(db, 0n, signal),
     readStoredMembers(db, signal),
   ]);
   const kubernetes = first?.hasKubernetes === true || (await laterSampleHasKubernetes(db, first, head.revision, signal));

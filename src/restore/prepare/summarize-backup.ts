@@ -12,6 +12,7 @@ import { openCopies, storesInOrder } from '../../inspect/copies.ts';
 import type { Store } from '../../store/types.ts';
 import { command } from '../../util/quote.ts';
 import { databaseOf } from '../../verify/read-snapshot.ts';
+import { trustedScanOf } from '../build/database/recorded.ts';
 import { type SnapshotSummary, summarizeSnapshot } from '../build/snapshot-source.ts';
 import type { ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import { withFallbackHint } from '../fallback-hint.ts';
@@ -76,7 +77,7 @@ async function readSummary(
   try {
     const database = databaseOf(snapshot.file, { databaseBytes: snapshot.file.size - TRAILER_LENGTH });
     await alsoRead?.(database);
-    return await summarizeSnapshot(database, signal);
+    return await summarizeSnapshot(database, signal, { lacksKubernetes: trustedScanOf(backup)?.kubernetes === false });
   } finally {
     await snapshot.close();
   }

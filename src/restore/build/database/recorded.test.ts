@@ -76,7 +76,7 @@ async function restore(store: MemoryStore, given: Content = BUMPED, directory = 
     context,
   );
   return {
-    result: { record, database, leaderKeys, notes, warnings, files: filesIn(directory) },
+    result: { summary: opened.summary, record, database, leaderKeys, notes, warnings, files: filesIn(directory) },
     hasSearched: messages.includes('searching the keys'),
     hasScanned: messages.some((message) => message.startsWith('proving')),
   };
