@@ -21,6 +21,7 @@ const IN_PODS =
 const KEYS_BY_PREFIX = 'use `etcd-warden keys ID PREFIX`';
 const PREFIX_ARGUMENT = 'omit this flag: the key argument is already a prefix';
 const YAML_OR_JSON = 'use --yaml for Kubernetes objects, or --json for scripts';
+const OWN_TOKEN = 'omit this flag: `recover` chooses a new token itself. To choose one, use `etcd-warden restore SOURCE --plan`';
 const REVISION = 'use --revision';
 const S3_KEYS =
   'use --s3-access-key-id-file and --s3-secret-access-key-file, or the environment variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
@@ -110,7 +111,7 @@ const COMMAND_FLAG_ADVICE: Readonly<Record<string, Readonly<Record<string, strin
     survivor: '`restore` uses only the source that you name: to compare the disks of survivors, use `recover --plan --survivor`',
     prefix: 'use --only PREFIX, which drops all other keys; `etcd-warden get ID PREFIX --put-prefix` writes keys to a running cluster',
   },
-  recover: { rev: REVISION },
+  recover: { rev: REVISION, attempt: OWN_TOKEN, 'initial-cluster-token': OWN_TOKEN },
   compact: { rev: 'use --keep with the number of revisions to keep' },
   maintain: { keep: 'use --keep-history' },
 };

@@ -57,7 +57,6 @@ describe('without quorum, only the steps that restore it are shown', () => {
       'start member m2 @ m2 (10.0.0.2)\n  systemctl start --no-block etcd',
       'start member m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
       `! only if the members cannot be started: recover the cluster @ m1 (10.0.0.1)\n  etcd-warden recover ${FLAGS}`,
-      `! only if a majority of the members is permanently lost, as an alternative: restore the cluster manually\n  etcd-warden recover --plan ${FLAGS}`,
     ]);
     expect(advise([...evaluateMembers(view), ...others], { ...FACTS, view }).map(({ code }) => code)).not.toContain('no-compaction');
   });
@@ -76,26 +75,31 @@ describe('without quorum, only the steps that restore it are shown', () => {
     expect(nextSteps(advise(evaluateMembers(view), { ...FACTS, view, host })).at(-1)?.notes).toEqual([expect.stringContaining('--image')]);
   });
 
-  test.each(['rke2', 'k3s', 'docker'] as const)('%s keeps its plan', (platform) => {
+  test.each(['rke2', 'k3s'] as const)('%s keeps its plan', (platform) => {
     const lines = stepLines({ view, host: { platform, reason: '' } });
     expect(lines.join()).not.toMatch(/recover(?! --plan)/);
     expect(lines.at(-1)).toContain('etcd-warden recover --plan');
   });
 
-  test("the plan is named without a store too, because a survivor's disk is enough", () => {
-    expect(stepLines({ view, host: { platform: 'docker', reason: '' }, hasStore: false }).at(-1)).toContain('etcd-warden recover --plan');
-  });
+  test.each(['docker', 'plain'] as const)(
+    "on %s, `recover` is named without a store too, because a survivor's disk is enough",
+    (platform) => {
+      expect(stepLines({ view, host: { platform, reason: '', local: [] }, hasStore: false }).at(-1)).toMatch(
+        /etcd-warden recover(?! --plan)/,
+      );
+    },
+  );
 
   test('the newest available data is named, and so are the members that must stay off', () => {
     const newest = { sources: [], best: undefined, open: [], why: 'the data of m1, which still runs, is 3h newer than the backup B' };
-    const [step] = nextSteps(advise(evaluateMembers(view), { ...FACTS, view, newest })).slice(-2);
+    const [step] = nextSteps(advise(evaluateMembers(view), { ...FACTS, view, newest })).slice(-1);
     expect(step?.notes).toEqual([`the newest available data: ${newest.why}`, expect.stringMatching(/--lost m2,m3$/)]);
   });
 
   test('a backup is not called the only source if no member could be compared', () => {
     const best = { kind: 'backup', name: 'B', place: 'disk', clusterId: 'a', revision: '4', time: undefined, doubts: [] } as const;
     const newest = { sources: [best], best, open: [], why: 'the backup B is the only source' };
-    const [step] = nextSteps(advise(evaluateMembers(view), { ...FACTS, view, newest })).slice(-2);
+    const [step] = nextSteps(advise(evaluateMembers(view), { ...FACTS, view, newest })).slice(-1);
     expect(step?.notes?.[0]).toBe(
       'the newest data that was found: the backup B. No member could be compared, and their disks may have newer data',
     );
@@ -108,9 +112,9 @@ describe('without quorum, only the steps that restore it are shown', () => {
   test('without the member list, etcd is started at the unreachable endpoints', () => {
     const error = { code: 'unreachable', message: 'no connection' } as const;
     const silent = ['http://10.0.0.2:2379', 'http://10.0.0.3:2379'].map((endpoint) => ({ endpoint, error }));
-    const [first, , second] = stepLines({ view: clusterViewOf([memberView(1n, { is: 'deaf' })], { listed: undefined, silent }) });
+    const [first, second] = stepLines({ view: clusterViewOf([memberView(1n, { is: 'deaf' })], { listed: undefined, silent }) });
     expect(first).toBe('! start etcd at http://10.0.0.2:2379, http://10.0.0.3:2379');
-    expect(second).toContain('only if a majority of the members is permanently lost');
+    expect(second).toContain('only if the members cannot be started');
   });
 
   test('if all members respond, the network between them is at fault', () => {
@@ -123,7 +127,6 @@ describe('without quorum, only the steps that restore it are shown', () => {
     expect(stepLines({ view: undefined, hasStore: false }, [{ code: 'no-quorum', measured: 'no member responds' }])).toEqual([
       '! start etcd @ the host of http://10.0.0.1:2379',
       `! only if the members cannot be started: recover the cluster @ the host of one member\n  etcd-warden recover ${FLAGS}`,
-      `! only if a majority of the members is permanently lost, as an alternative: restore the cluster manually\n  etcd-warden recover --plan ${FLAGS}`,
     ]);
   });
 });

@@ -41,7 +41,7 @@ describe('adding a member', () => {
     expect(verdicts(lost, addition())).toEqual(['no-quorum refused', 'quorum-after refused', 'member-down refused', 'even-voters warned']);
     expect(singleGate(lost, addition(), 'no-quorum')).toMatchObject({
       message: '0 of 3 voters respond, 2 are needed: the cluster accepts no changes',
-      hint: expect.stringMatching(/etcd-warden recover .*newest data.*recover --plan/),
+      hint: expect.stringMatching(/etcd-warden recover .*newest data/),
     });
   });
 

@@ -231,8 +231,7 @@ export function reachGates(view: ClusterView, subject: Member | undefined): Memb
 export function quorumRecoveryHint({ cluster }: Pick<ClusterView, 'cluster'>): string {
   return (
     'first start the stopped members, which loses no data. ' +
-    `If they are lost, \`${command('etcd-warden', 'recover', '--cluster', cluster)}\` brings the cluster back from the newest data that remains. ` +
-    `Without kubeadm or systemd, \`${command('etcd-warden', 'recover', '--plan', '--cluster', cluster)}\` prints every step`
+    `If they are lost, \`${command('etcd-warden', 'recover', '--cluster', cluster)}\` brings the cluster back from the newest data that remains`
   );
 }
 

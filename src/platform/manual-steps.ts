@@ -1,6 +1,6 @@
 import { WardenError } from '../errors.ts';
 
-/** Refuses a host whose etcd only an operator can stop, configure or start. `recover` adds how to get the manual steps. */
+/** Refuses a host whose etcd only an operator can stop, configure or start. `recover` adds where the manual way is. */
 export class NeedsManualSteps extends WardenError {
   /** @param hint the fix that lets the command go on, if there is one */
   constructor(message: string, hint?: string) {

@@ -7,7 +7,7 @@ import { isSameFile } from './instances/files.ts';
 import { describeInstance, listInstances, readIdentity } from './instances/list.ts';
 import { isAnyOnThisHost, isForeign, type Match, matchInstances, type WantedCluster } from './instances/match.ts';
 import type { Directories, EtcdInstance, Launch } from './instances/types.ts';
-import type { Platform } from './platform-table.ts';
+import { type Platform, PLATFORM_TABLE } from './platform-table.ts';
 import { knownQuotaOf } from './quota-setting.ts';
 import type { RancherNode } from './instances/distributions.ts';
 import { configFileOf, settingOf } from './settings.ts';
@@ -74,11 +74,22 @@ export interface PlatformQuery extends WantedCluster {
 /** The data directory that kubeadm and most distribution packages start etcd with. */
 export const USUAL_DATA_DIR = '/var/lib/etcd';
 
+/** RKE2, k3s and OpenShift manage their members themselves, so `recover` does not act on their hosts. */
+export function hasOwnProcedure({ platform, openshift }: MemberSetup): boolean {
+  return PLATFORM_TABLE[platform].rancher !== undefined || openshift === true;
+}
+
 /** Whether `recover` can act on the members' hosts. It may, if this host does not show how they run, unless it is a container itself. */
 export function mayRecover(host: DetectedPlatform | undefined): boolean {
-  if (isStandaloneContainer() && (host?.platform ?? 'plain') === 'plain') return false;
-  if (host === undefined || (host.platform === 'plain' && host.local === undefined)) return true;
-  return (host.platform === 'kubeadm' || host.platform === 'systemd') && host.openshift !== true;
+  const platform = host?.platform ?? 'plain';
+  if (isStandaloneContainer() && (platform === 'plain' || platform === 'docker')) return false;
+  return host === undefined || (platform !== 'statefulset' && !hasOwnProcedure(host));
+}
+
+/** Whether `recover` also stops, configures and starts etcd there, so that one command replaces all steps of a restore. */
+export function mayRecoverUnattended(host: DetectedPlatform): boolean {
+  const isUnknown = host.platform === 'plain' && host.local === undefined;
+  return mayRecover(host) && (isUnknown || host.platform === 'kubeadm' || host.platform === 'systemd');
 }
 
 /**

@@ -4,14 +4,13 @@ import { stampText } from '../data-dir/moved-away.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import type { Attempts, SetAsideData } from '../platform/attempts/read.ts';
-import { stopPods, unparkPods } from '../platform/static-pods.ts';
+import { manifestPathOf, stopPods, unparkPods } from '../platform/static-pods.ts';
 import { clientSteps, type Etcdctl, type KubernetesClients, type StaleApiServers } from '../restore/plan/clients.ts';
-import { joinCommand } from '../restore/plan/old-members.ts';
 import { noteWith, type Step } from '../step.ts';
 import { memberArgument } from '../util/names.ts';
 import { hostOf } from '../util/net/host.ts';
 import { shortList } from '../util/words.ts';
-import { command, operands } from '../util/quote.ts';
+import { command, operands, optionalFlag } from '../util/quote.ts';
 import { sequence } from '../util/script.ts';
 import { locationOf, othersOf } from './decide/members.ts';
 import { hasApiServer } from './decide/order.ts';
@@ -26,11 +25,16 @@ import { stepsAfterNewControlPlane } from './kubeadm/rebuild.ts';
 const MAX_NAMES = 10;
 
 /** A bare host is enough if both members use the same scheme and port. */
-export function joinCommandOf({ clientUrl, operated }: LocalMember, other: OldMember, flags: readonly string[]): string {
+export function joinCommandOf(
+  { clientUrl, operated }: Pick<LocalMember, 'clientUrl' | 'operated'>,
+  other: Pick<OldMember, 'name' | 'peerUrls' | 'clientUrls'>,
+  flags: readonly string[],
+  { sharesHost = false } = {},
+): string {
   const own = parseEndpoint(clientUrl, false);
   const theirs = other.clientUrls.map((url) => parseEndpoint(url, false));
   const isAlike = theirs.length > 0 && theirs.every(({ port, secure }) => port === own.port && secure === own.secure);
-  const isSameHost = theirs.some(({ host }) => host === own.host);
+  const isSameHost = sharesHost || theirs.some(({ host }) => host === own.host);
   // Its directory also tells a container from a neighbor with the same names.
   const dataDir = operated?.network?.peerDataDirs[hostOf(other.peerUrls[0] ?? '')];
   const byName = isSameHost ? ['--member', other.name] : [];
@@ -103,11 +107,26 @@ function otherClusterStep(member: LocalMember, other: OldMember, connection: rea
     title: 'another cluster KEEPS SERVING: unless it is unrelated, make its host a member of this one',
     why: 'what clients write there does not reach the recovered cluster',
     where: locationOf(other),
-    commands: [joinCommand({ ...member, name: memberArgument(other.name, other.id), peerUrls: other.peerUrls }, connection)],
+    commands: [
+      command('etcd-warden', 'member', 'replace', memberArgument(other.name, other.id), ...replaceFlagsOf(member, other), ...connection),
+    ],
     notes: ['the paths are those of this host'],
     answer: 'the writes that this gives up, then a question',
     decision: true,
   };
+}
+
+/** The other host is assumed to be set up like this one. */
+function replaceFlagsOf({ dataDir, walDir, platform, unit }: LocalMember, { peerUrls }: OldMember): string[] {
+  return [
+    '--peer-urls',
+    peerUrls.join(','),
+    '--data-dir',
+    dataDir,
+    ...optionalFlag('--wal-dir', walDir),
+    ...(platform === 'systemd' ? ['--unit', unit] : []),
+    ...(platform === 'kubeadm' ? ['--static-pod', manifestPathOf(unit)] : []),
+  ];
 }
 
 /** Returns the nodes that should report, but do not. */

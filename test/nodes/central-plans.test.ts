@@ -1,7 +1,9 @@
 // @programs debian-root etcd-3.6 ip versitygw
 /** Types the plans of a central host on TLS members that have no configuration. Each test continues the one before. */
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { PlanJson } from '../support/command-forms.ts';
+import type { PlanJson, PlanStepJson } from '../support/command-forms.ts';
+import { confirmed, followRunbook } from '../support/nodes/runbook.ts';
 import { connectWithSsh } from '../support/nodes/ssh.ts';
 import { addHostWithProduct, startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
 import { ETCD_PKI } from '../support/nodes/systemd/etcd.ts';
@@ -34,42 +36,45 @@ afterAll(() => site.stop());
 
 const put = (value: string): Promise<string> => victim.etcd.etcdctl(m1, '--command-timeout=30s', 'put', '/app/key', value);
 
-interface Typed {
-  readonly commands: string[];
-  readonly plans: string[];
-  readonly steps: string[];
-}
+const hostsAt = (where: string): readonly SystemdHost[] => {
+  const named = victim.hosts.filter((host) => where.includes(`${host.name} (`));
+  return where.startsWith('this host') ? [central] : named.length > 0 ? named : victim.hosts;
+};
 
-async function type(host: SystemdHost, command: string, { commands }: Typed): Promise<void> {
-  commands.push(command);
-  await host.sh(command.includes(' member replace ') ? `${command} --yes` : command, RUN);
-}
+const commandsInNotes = ({ notes }: PlanStepJson): string[] =>
+  notes.filter((note) => !note.includes('new or reinstalled host')).flatMap((note) => note.split('\n').slice(1));
 
-/** Prints a plan and types its commands, also those of the plans that it leads to. It powers a host on only to join it. */
-async function follow(printer: SystemdHost, line: string, typed: Typed = { commands: [], plans: [], steps: [] }): Promise<Typed> {
-  const text = await printer.sh(line, RUN);
+async function printPlan(line: string): Promise<PlanJson & { readonly text: string }> {
+  const text = await central.sh(line, RUN);
   expect(repeatedBlocksIn(text), text).toEqual([]);
-  typed.commands.push(line);
-  typed.plans.push(text);
-  const { steps } = JSON.parse(await printer.sh(`${line} --json`, RUN)) as PlanJson;
-  for (const { name, title, where, commands, notes } of steps.filter((step) => step.name !== 'clean-up')) {
-    typed.steps.push(title);
-    const named = victim.hosts.filter((host) => where.includes(`${host.name} (`));
-    const hosts = where.startsWith('this host') ? [printer] : named.length > 0 ? named : victim.hosts;
-    const ofNotes = notes.filter((note) => !note.includes('new or reinstalled host')).flatMap((note) => note.split('\n').slice(1));
-    if (name === 'prepare-hosts') for (const copy of ofNotes) await printer.sh(copy);
-    for (const host of hosts) {
-      if (name === 'join' && !(await host.isOn())) await host.boot();
-      if (name === 'stop-others' && !(await host.isOn())) continue;
-      if (name === 'configure') await host.sh('cat >>/etc/default/etcd', { input: `${ofNotes.join('\n')}\n` });
-      for (const command of commands) {
-        if (command.includes(' --plan')) await follow(host, command, typed);
-        else await type(host, command, typed);
-      }
+  return { ...(JSON.parse(await central.sh(`${line} --json`, RUN)) as PlanJson), text };
+}
+
+async function followPlan(line: string): Promise<void> {
+  for (const step of (await printPlan(line)).steps.filter(({ name }) => name !== 'clean-up')) {
+    const { name, where, commands } = step;
+    if (name === 'prepare-hosts') for (const copy of commandsInNotes(step)) await central.sh(copy);
+    for (const host of hostsAt(where)) {
+      if (name === 'configure') await host.sh('cat >>/etc/default/etcd', { input: `${commandsInNotes(step).join('\n')}\n` });
+      for (const command of commands) await host.sh(command, RUN);
     }
     if (name === 'check') expect((await central.attempt('etcd-warden status --json', RUN)).stdout).not.toContain('writes-left-behind');
   }
-  return typed;
+}
+
+/** It powers a host on only to join it. */
+async function typeRunbook(line: string, lost: readonly string[]): Promise<PlanStepJson[]> {
+  const { steps, text } = await printPlan(line);
+  expect(text.trimEnd().split('\n').length, text).toBeLessThanOrEqual(40);
+  await followRunbook(steps, async (step) => {
+    if (step.name === 'recover') for (const copy of commandsInNotes(step)) await central.sh(copy);
+    for (const command of confirmed(step, lost)) {
+      const host = hostsAt(step.where)[0]!;
+      if (!(await host.isOn())) await host.boot();
+      await host.sh(command, RUN);
+    }
+  });
+  return [...steps];
 }
 
 async function expectHealthy(value: string): Promise<void> {
@@ -78,15 +83,39 @@ async function expectHealthy(value: string): Promise<void> {
   for (const host of victim.hosts) expect(await victim.read(host, '/app/key')).toBe(value);
 }
 
-test('after a lost quorum, two plans lead to an accepted cluster with all members and the last write', async () => {
+test('after a lost quorum, one command on each host leads to an accepted cluster with all members and the last write', async () => {
   await put('last');
   await Promise.all([m2.powerOff(), m3.powerOff()]);
-  const { commands, plans, steps } = await follow(central, 'etcd-warden recover --plan');
+  const steps = await typeRunbook('etcd-warden recover --plan', ['m2', 'm3']);
   await expectHealthy('last');
-  expect(plans).toHaveLength(2);
-  for (const plan of plans) expect(plan).toMatch(/^Shorter: [^]*?\n {4}(env .*)?etcd-warden recover( --recipients \S+)?\n/);
-  expect(steps[2]).toContain('keep their hosts off');
-  expect(commands.length).toBeLessThanOrEqual(12);
+  expect(steps.map(({ name }) => name)).toEqual(['stop-others', 'recover', 'accept', 'restart-caches', 'join', 'join']);
+});
+
+test('the manual way of the guide brings the data of a survivor back', async () => {
+  await put('manual');
+  await Promise.all([m2.powerOff(), m3.powerOff()]);
+  const page = readFileSync(new URL('../../docs/guides/recovery.md', import.meta.url), 'utf8');
+  const section = page.split('\n## ').find((each) => each.startsWith('If recover refuses'))!;
+  const [onSurvivor = '', withStores = '', onOthers = ''] = Array.from(section.matchAll(/```bash\n(.*?)```/gs), ([, block]) => block!);
+  const forHost = (block: string, host: SystemdHost): string =>
+    block
+      .replaceAll('10.0.0.1', m1.address)
+      .replaceAll('10.0.0.2', host.address)
+      .replaceAll('replace m2', `replace ${host.name}`)
+      .replaceAll('/var/lib/etcd', '/var/lib/etcd/default')
+      .replace(
+        /^(etcd-warden member replace .*)$/m,
+        `$1 --yes --cacert ${ETCD_PKI}/ca.crt --cert ${ETCD_PKI}/member.crt --key ${ETCD_PKI}/member.key`,
+      );
+  await m1.sh(forHost(onSurvivor, m1), RUN);
+  await central.sh(withStores, RUN);
+  for (const host of [m2, m3]) {
+    await host.boot();
+    await host.sh(forHost(onOthers, host), RUN);
+  }
+  await expectHealthy('manual');
+  await put('last');
+  await central.sh('etcd-warden backup', RUN);
 });
 
 test('a plan asks for the data directory, and starts with the command that puts a few keys back', async () => {
@@ -101,13 +130,15 @@ test('a plan asks for the data directory, and starts with the command that puts 
 test('the plan of `restore` keeps all members', async () => {
   await put('accident');
   await connectWithSsh([m2, m3]);
-  await follow(central, `etcd-warden restore --latest --plan ${ON_MEMBERS}`);
+  await followPlan(`etcd-warden restore --latest --plan ${ON_MEMBERS}`);
   await expectHealthy('last');
 });
 
-test('`recover` goes back to a backup on one member if a host is off, and the others print their own join', async () => {
+test('a runbook goes back to a backup while one member runs and one is off', async () => {
   await put('accident');
   await m3.powerOff();
-  await follow(central, `etcd-warden recover --latest --plan ${ON_MEMBERS}`);
+  await m1.sh('rm -rf /etc/credstore');
+  const steps = await typeRunbook('etcd-warden recover --latest --plan', []);
+  expect(steps.filter(({ parallel }) => parallel).map(({ member }) => member)).toEqual(['m1', 'm2']);
   await expectHealthy('last');
 });

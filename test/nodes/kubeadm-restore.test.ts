@@ -2,9 +2,11 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import type { KubeNode } from '../support/nodes/node.ts';
 import { warden } from '../support/nodes/recovery.ts';
+import { confirmed, followRunbook } from '../support/nodes/runbook.ts';
 import { useCluster, WORKSTATION_S3 } from '../support/nodes/shared.ts';
 import { BUSYBOX_IMAGE } from '../support/nodes/images.ts';
 import { paste } from '../support/paste.ts';
+import type { PrintedPlan } from '../support/restore/follow-plan.ts';
 import { commandsIn } from '../support/screen.ts';
 
 interface Step {
@@ -15,8 +17,6 @@ interface Step {
 }
 
 const { address, env } = WORKSTATION_S3;
-
-const confirmed = (command: string): string => (command.includes(' member replace ') ? `${command} --yes` : command);
 
 // No command names an endpoint or a certificate.
 describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
@@ -35,8 +35,7 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
     return where.startsWith('this host') || member === null ? [cluster.nodes[0]] : cluster.nodes.filter(({ name }) => name === member);
   }
 
-  const run = (node: KubeNode, { commands }: Step): Promise<string> =>
-    node.sh(commands.map(confirmed).join('\n'), { env, timeoutMs: 480_000 });
+  const run = (node: KubeNode, { commands }: Step): Promise<string> => node.sh(commands.join('\n'), { env, timeoutMs: 480_000 });
 
   async function pasteOn(host: KubeNode, command: string, isBracketed = false): Promise<void> {
     const { code, output } = await paste(command, { host, env, isBracketed });
@@ -49,11 +48,9 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
    * Prints the plan on the first node, runs each step where it says, and waits for the cluster.
    * @returns the output of each node's restore
    */
-  async function followPlan(newest?: 'member'): Promise<Map<KubeNode, string>> {
+  async function followPlan(): Promise<Map<KubeNode, string>> {
     const [first] = cluster.nodes;
-    const planner = newest === undefined ? 'restore --latest' : 'recover';
-    const plan = await first.sh(`etcd-warden ${planner} --plan --json --from '${address}'`, { env });
-    expect((JSON.parse(plan) as { newest?: { sources: { kind: string }[] } }).newest?.sources[0]?.kind).toBe(newest);
+    const plan = await first.sh(`etcd-warden restore --latest --plan --json --from '${address}'`, { env });
     const screens = new Map<KubeNode, string>();
     for (const step of stepsOf(plan)) {
       const hosts = hostsOf(step);
@@ -129,7 +126,14 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
     // This kubelet keeps running, and restarts etcd on an empty directory.
     await cluster.nodes[1].sh('rm -r /var/lib/etcd/member; kill -KILL $(grep -lx etcd /proc/[0-9]*/comm 2>/dev/null | cut -d / -f 3)');
     await rebootDamaged(cluster.nodes[2]);
-    await followPlan('member');
+    const runbook = JSON.parse(await cluster.nodes[0].sh(`etcd-warden recover --plan --json --from '${address}'`, { env })) as PrintedPlan;
+    expect(runbook.newest.sources[0]).toMatchObject({ kind: 'member', name: cluster.nodes[0].name });
+    const silent = runbook.steps.flatMap(({ name, member, parallel }) => (name === 'join' && parallel !== true ? member! : []));
+    await followRunbook(runbook.steps, (step) => {
+      const typed = { ...step, member: step.member ?? null, commands: confirmed(step, silent) };
+      return Promise.all(hostsOf(typed).map((node) => run(node, typed)));
+    });
+    await cluster.waitUntilHealthy(new Date());
     expect(await configMaps()).toEqual(['kube-root-ca.crt', 'saved', 'unsaved']);
   });
 

@@ -117,7 +117,7 @@ test('with etcd stopped, the plan of the latest backup names the disk that it gi
   const text = await a.sh('etcd-warden restore --latest --plan --owner etcd:etcd');
   expect(text).toMatch(/^lost .* in \/var\/lib\/etcd/);
   expect(text).toContain('\n    etcd-warden recover --plan --owner etcd:etcd\n');
-  expect(await a.sh('etcd-warden recover --plan --owner etcd:etcd')).toMatch(/newest data that was found: the disk of m1/);
+  expect(await a.sh('etcd-warden recover --plan --owner etcd:etcd')).toMatch(/^data +revision \d+: the disk of m1/m);
 
   const plan = await planOf('--latest --owner etcd:etcd');
   expect(plan.source.name).toBe(ofOneMember);
@@ -127,14 +127,14 @@ test('with etcd stopped, the plan of the latest backup names the disk that it gi
   await expectOneCluster('saved');
 });
 
-test('a refusal of `recover` says to add --plan, which keeps the time that the operator has named', async () => {
+test('a refusal of `recover` names the manual way, and its runbook keeps the time that the operator has named', async () => {
   const { time } = (await planOf(ofOneMember)).source;
   await a.sh('systemctl mask etcd');
   onTestFinished(async () => void (await a.sh('systemctl unmask etcd')));
   const line = `etcd-warden recover --at ${time} --yes`;
   const refusal = await a.attempt(line);
   expect(refusal.code).toBe(14);
-  expect(refusal.stderr.replaceAll(/\s+/g, ' ')).toMatch(/is masked.*systemctl unmask.*add --plan to the same command/);
+  expect(refusal.stderr.replaceAll(/\s+/g, ' ')).toMatch(/is masked.*systemctl unmask.*If recover refuses/);
   expect(JSON.parse(await a.sh(`${line} --plan --json`))).toMatchObject({ source: { name: ofOneMember, askedTime: time } });
 });
 

@@ -1,21 +1,21 @@
-/** Implements `recover --plan`: prints the manual steps for any platform, and changes nothing. */
-import { WardenError } from '../../errors.ts';
+/** Implements `recover --plan`: prints a runbook for hosts, and the plan of `restore` where `recover` cannot act. It changes nothing. */
+import { usageError, WardenError } from '../../errors.ts';
 import { viaKubectlExec } from '../../platform/statefulset/hosts.ts';
-import { findJoinSteps } from '../../recover/manual-join.ts';
+import type { Runbook } from '../../recover/runbook/runbook.ts';
 import { chooseNewestData, withUncomparedPeers } from '../../restore/candidates/choose.ts';
 import type { DataSource, DiskLocation, RankedSources } from '../../restore/candidates/types.ts';
-import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
-import { clusterOf } from '../../store/stores.ts';
+import type { PreparedRestore, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import { readStatefulSetIfPlanned, type RestoreCall, withRestoreCall } from '../restore/call.ts';
 import { candidatesJson, candidatesText, planBackupFirst, planOnOtherHost, type ReportedSources } from '../restore/candidates-report.ts';
 import { commandBuilderFor, otherHostFlags, ownFlags } from '../restore/commands.ts';
 import type { RestoreInvocation } from '../restore/flags.ts';
-import { makePlan, memberDataOf, type PlanCall, planResult, printPlan, remoteDataJson, replanCommand } from '../restore/plan.ts';
+import { makePlan, memberDataOf, planResult, printPlan, remoteDataJson, replanCommand } from '../restore/plan.ts';
 import { etcdFor, lossPolicyOf, salvageOf, searchOptionsOf } from '../restore/options.ts';
-import { chosenCluster, hasStores } from '../selection.ts';
+import { hasStores } from '../selection.ts';
 import { namedSourceOf, stepsResult } from './call.ts';
 import { RECOVER_FLAGS, type RecoverInvocation } from './flags.ts';
+import { gatherRunbookFor, joinRunbook, runbookResult, type RunbookSubject } from './runbook.ts';
 
 export async function planRecovery(invocation: RecoverInvocation): Promise<CommandResult> {
   const { options } = invocation;
@@ -23,48 +23,52 @@ export async function planRecovery(invocation: RecoverInvocation): Promise<Comma
     const { planStatefulSet } = await import('./statefulset/plan.ts');
     return planStatefulSet(invocation, (pods) => planData(invocation, pods));
   }
-  if (options.join !== undefined) return planJoin(invocation, options.join.trim());
+  if (options.join !== undefined) return joinRunbook(invocation, options.join.trim());
   return planData(invocation, await readStatefulSetIfPlanned(asRestorePlan(invocation)));
 }
 
 function planData(invocation: RecoverInvocation, pods: RestoreCall['pods']): Promise<CommandResult> {
   const restore = asRestorePlan(invocation);
-  // A plan for pods covers all of them.
-  const options = pods === undefined ? restore.options : { ...restore.options, member: undefined };
-  const mayRestoreOne = options.initialCluster === undefined && options.initialAdvertisePeerUrls === undefined;
-  // Without a list of members, --member names the one to restore.
   if (namedSourceOf(invocation) !== '')
-    return withRestoreCall({ invocation: { ...restore, options }, pods }, (call, given) => printPlan({ ...call, mayRestoreOne }, given));
-  const newest = { ...restore, options: { ...options, latest: true, salvage: undefined } };
-  return withRestoreCall({ invocation: newest, pods, areStoresOptional: true }, (call, given) =>
-    planNewestData(invocation, { ...call, mayRestoreOne }, given),
-  );
+    return withRestoreCall({ invocation: restore, pods }, (call, given) => planNamedData(invocation, call, given));
+  const newest = { ...restore, options: { ...restore.options, latest: true, salvage: undefined } };
+  return withRestoreCall({ invocation: newest, pods, areStoresOptional: true }, (call, given) => planNewestData(invocation, call, given));
 }
 
-/** In `recover`, --timeout is the wait for other hosts, and --etcd needs no --from-data-dir. */
+/** @returns undefined for pods, and for a platform that has its own procedure. They get the plan of `restore` */
+async function gatherRunbookOnHosts(subject: RunbookSubject): Promise<Runbook | undefined> {
+  if (subject.call.pods !== undefined) return undefined;
+  const runbook = await gatherRunbookFor(subject);
+  if (runbook !== undefined && subject.invocation.options.initialCluster !== undefined)
+    throw usageError(
+      'on hosts, `recover` keeps the members, so it takes no --initial-cluster',
+      'for other members, use `etcd-warden restore SOURCE --plan`',
+    );
+  return runbook;
+}
+
+async function planNamedData(invocation: RecoverInvocation, call: RestoreCall, options: RestoreOptions): Promise<CommandResult> {
+  const subject = { invocation, call, options, newest: undefined };
+  const runbook = await gatherRunbookOnHosts(subject);
+  return runbook === undefined ? printPlan(call, options) : runbookResult(subject, runbook);
+}
+
+/** In `recover`, --timeout is the wait for other hosts, --member selects one of this host, and --etcd needs no --from-data-dir. */
 function asRestorePlan(invocation: RecoverInvocation): RestoreInvocation {
-  const { member, etcd, fromDataDir } = invocation.options;
+  const { etcd, fromDataDir } = invocation.options;
   const options = {
     ...invocation.options,
     plan: true,
     timeout: undefined,
-    member: member === undefined ? undefined : [member],
+    member: undefined,
+    initialAdvertisePeerUrls: undefined,
     etcd: fromDataDir === undefined ? undefined : etcd,
   };
   return { ...invocation, options };
 }
 
-async function planJoin(invocation: RecoverInvocation, host: string): Promise<CommandResult> {
-  const { options, loaded, context } = invocation;
-  const wanted = { name: options.member, dataDir: options.dataDir, walDir: options.walDir };
-  const steps = await findJoinSteps({ ...wanted, host, settings: clusterOf(loaded.config, chosenCluster(loaded)) }, context.signal);
-  return stepsResult(`These steps join this host to the cluster that is recovered on ${host}.`, steps);
-}
-
-// Implements `recover --plan` without a source: plans the newest data.
-
 /** @param invocation has the flags for any disk that the search chooses, such as `--etcd` and `--salvage` */
-async function planNewestData(invocation: RecoverInvocation, call: PlanCall, given: RestoreOptions): Promise<CommandResult> {
+async function planNewestData(invocation: RecoverInvocation, call: RestoreCall, given: RestoreOptions): Promise<CommandResult> {
   const { settings, inputs, pods, listingError } = call;
   const { context } = invocation;
   const applier = {
@@ -75,20 +79,30 @@ async function planNewestData(invocation: RecoverInvocation, call: PlanCall, giv
   const search = { ...searchOptionsOf(call.invocation), applier };
   const choice = await chooseNewestData(pods?.podRestoreFor(given).restoreOptions ?? given, inputs, search, context);
   if (choice.kind === 'quorum') return planBesideQuorum(call);
-  if (choice.kind === 'elsewhere') {
-    const { json, ...result } = planElsewhere(invocation, call, withBackupPlan(choice.ranked, call), choice.best);
-    return { ...result, json: { ...remoteDataJson(memberDataOf(call, choice.best)), ...(json as object) } };
+  const options = choice.kind === 'here' ? { ...given, source: choice.source, foundIn: choice.foundIn } : given;
+  const needsStores = choice.kind === 'here' && !('member' in choice.source);
+  if (listingError !== undefined && needsStores) throw withUnfitDisks(listingError, choice.ranked);
+
+  const subject = { invocation, call, options, newest: withBackupPlan(choice.ranked, call, options.foundIn) };
+  const runbook = await gatherRunbookOnHosts(subject);
+  if (runbook !== undefined) {
+    const newest = runbook.data === undefined ? subject.newest : withPeers(subject.newest, runbook.data.prepared);
+    return runbookResult({ ...subject, newest }, runbook, unlistedWarningsOf(call));
   }
-  const { source, foundIn } = choice;
-  if (listingError !== undefined && !('member' in source)) throw withUnfitDisks(listingError, choice.ranked);
-  const planned = await makePlan(call, { ...given, source, foundIn });
-  const { running, clusterIds, platform } = planned.prepared;
-  const found = withUncomparedPeers(choice.ranked, running.found.peers, clusterIds);
-  // If no etcd of this host shows its directories, only the search for the newest data has found them.
-  const isDirectoryKnown = given.dataDir !== undefined || platform.dataDir !== undefined;
-  const ranked = withBackupPlan(found, call, isDirectoryKnown ? undefined : foundIn);
+  return choice.kind === 'elsewhere' ? planElsewhere(subject, choice.best) : planRestoreOfNewest(subject);
+}
+
+type NewestSubject = RunbookSubject & { readonly newest: ReportedSources };
+
+function withPeers(ranked: ReportedSources, { running, clusterIds }: PreparedRestore): ReportedSources {
+  return { ...ranked, ...withUncomparedPeers(ranked, running.found.peers, clusterIds) };
+}
+
+async function planRestoreOfNewest({ invocation, call, options, newest }: NewestSubject): Promise<CommandResult> {
+  const planned = await makePlan(call, options);
+  const ranked = withPeers(newest, planned.prepared);
   const plan = { ...planned.plan, warnings: [...unlistedWarningsOf(call), ...planned.plan.warnings] };
-  const text = candidatesText(ranked, commandBuilderFor(invocation), pods === undefined);
+  const text = candidatesText(ranked, commandBuilderFor(invocation), call.pods === undefined);
   return planResult(call, { ...planned, plan }, { json: { newest: candidatesJson(ranked) }, text, best: ranked.best });
 }
 
@@ -112,7 +126,7 @@ function planBesideQuorum(call: RestoreCall): CommandResult {
       title: 'only if its data is wrong or gone: go back to the newest backup',
       why: 'that gives up all later writes',
       commands: [replanCommand(call, ['recover', '--latest', '--plan', ...ownFlags(invocation.options)])],
-      answer: 'the restore plan; the command changes nothing',
+      answer: 'the steps; the command changes nothing',
       decision: true,
     },
   ];
@@ -136,10 +150,13 @@ function withUnfitDisks(error: WardenError, { sources }: RankedSources): WardenE
     : new WardenError(error.code, [error.message, ...reasons].join('; '), { hint: error.hint, cause: error });
 }
 
-function planElsewhere(invocation: RecoverInvocation, call: RestoreCall, ranked: ReportedSources, best: DataSource): CommandResult {
+function planElsewhere({ invocation, call, newest }: NewestSubject, best: DataSource): CommandResult {
   const { settings, pods } = call;
   const warden = commandBuilderFor(invocation);
-  if (pods === undefined) return planOnOtherHost(ranked, best, warden, settings, otherHostFlags(invocation.options));
-  const replan = replanCommand(call, ['recover', '--plan', ...ownFlags(call.invocation.options)]);
-  return planBackupFirst(ranked, best, viaKubectlExec(pods.unit, warden('backup')), replan);
+  const replan = replanCommand(call, ['recover', '--plan', ...ownFlags(invocation.options)]);
+  const { json, ...result } =
+    pods === undefined
+      ? planOnOtherHost(newest, best, warden, settings, otherHostFlags(invocation.options))
+      : planBackupFirst(newest, best, viaKubectlExec(pods.unit, warden('backup')), replan);
+  return { ...result, json: { ...remoteDataJson(memberDataOf(call, best)), ...(json as object) } };
 }

@@ -54,7 +54,7 @@ import { hasOperator, hostRequestOf } from './host-request.ts';
 import { planRecovery } from './plan.ts';
 import { healthJson, healthText, rebuild, requestOf, resume } from './rebuild.ts';
 
-const PLAN_HINT = 'the manual steps, add --plan to the same command';
+const MANUAL_HINT = 'the manual way, see "If recover refuses" in docs/guides/recovery.md';
 
 export async function recover(invocation: RecoverInvocation): Promise<CommandResult> {
   const { options, loaded, output } = invocation;
@@ -75,7 +75,7 @@ export async function recover(invocation: RecoverInvocation): Promise<CommandRes
   const warn = (message: string): void => printNote(output, message, 'warning');
   return withReachableStores(invocation, warn, (settings, backups) =>
     onHost(invocation, settings, backups).catch((error: unknown) => {
-      throw withPlanHint(error, invocation);
+      throw withManualHint(error, invocation);
     }),
   );
 }
@@ -83,23 +83,15 @@ export async function recover(invocation: RecoverInvocation): Promise<CommandRes
 function refuseMisplacedFlags({ options }: RecoverInvocation): void {
   const forPods = firstGiven(options, ['context', 'export']);
   if (forPods !== undefined && options.statefulset === undefined) throw usageError(`${forPods} also needs --statefulset`);
-  if (options.plan !== true) {
-    const forPlans = firstGiven(options, ['initialClusterToken', 'attempt']);
-    if (forPlans !== undefined) throw usageError(`${forPlans} also needs --plan`);
-    return;
-  }
+  if (options.plan !== true) return;
   if (options.export !== undefined) throw usageError('--export does not work with --plan', 'it only writes a file: omit --plan');
   if (options.undo === true)
-    throw usageError(
-      '--undo has no manual steps, because it must also withdraw the records of the recovery',
-      'to see its steps, use --dry-run instead of --plan',
-    );
+    throw usageError('--undo has no plan, because each host has its own journal', 'to see its steps, use --dry-run instead of --plan');
 }
 
-/** The same command keeps the operator's source and flags. */
-function withPlanHint(error: unknown, { options }: RecoverInvocation): unknown {
+function withManualHint(error: unknown, { options }: RecoverInvocation): unknown {
   if (!(error instanceof NeedsManualSteps) || options.undo === true) return error;
-  const hint = error.hint === undefined ? `for ${PLAN_HINT}` : `${error.hint}. Or, for ${PLAN_HINT}`;
+  const hint = error.hint === undefined ? `for ${MANUAL_HINT}` : `${error.hint}. Or, for ${MANUAL_HINT}`;
   return new WardenError(error.code, error.message, { hint, cause: error });
 }
 
@@ -136,7 +128,7 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, ba
       const isRejected = error instanceof WardenError && (error.code === 'usage' || error.code === 'refused');
       const rerun = rerunWarnings(finishedRebuildOf(found.journal, found.member), { named: namedSourceOf(invocation) });
       if (isRejected) for (const text of rerun) printNote(invocation.output, text);
-      throw withPlanHint(error, invocation);
+      throw withManualHint(error, invocation);
     }
   });
 }
@@ -216,11 +208,11 @@ async function refuseHostWithoutEtcd(invocation: RecoverInvocation, { code }: Wa
 /** On other platforms, the refusal comes with the plan. */
 async function printPlan(invocation: RecoverInvocation, message: string): Promise<CommandResult> {
   const { options } = invocation;
-  if (options.join !== undefined || options.undo === true) throw withPlanHint(new NeedsManualSteps(message), invocation);
+  if (options.join !== undefined || options.undo === true) throw withManualHint(new NeedsManualSteps(message), invocation);
   const { json, text } = await planRecovery(invocation).catch(async (error: unknown) => {
     if (!(error instanceof WardenError) || error.code === 'interrupted') throw error;
     await refuseHostWithoutEtcd(invocation, error);
-    throw refused(`${message}. Its plan cannot be printed: ${error.message}`, error.hint ?? `fix that. For ${PLAN_HINT}`);
+    throw refused(`${message}. Its plan cannot be printed: ${error.message}`, error.hint ?? `fix that. For ${MANUAL_HINT}`);
   });
   return {
     exitCode: ERRORS.refused.exit,

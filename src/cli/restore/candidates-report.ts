@@ -4,6 +4,7 @@ import { hostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { acceptStep, safetyCopy } from '../../restore/plan/survivor.ts';
+import { withVariables } from '../../recover/runbook/commands.ts';
 import { command } from '../../util/quote.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { formatSurvivorArg, inspectDisk } from '../../restore/candidates/collect.ts';
@@ -15,7 +16,7 @@ import { table, type Column } from '../output/table.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import { nullable } from '../../util/values.ts';
-import { narrow, shorterText } from './plan-text.ts';
+import { narrow } from './plan-text.ts';
 import { protectionVariablesOf } from '../../config/protection.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 
@@ -72,7 +73,7 @@ export function candidatesText(
 }
 
 /**
- * The plan for a disk is made on its host, because only that host can determine whether etcd is using the disk.
+ * On RKE2 and k3s, the plan for a disk is made on its host, because only that host can determine whether etcd is using the disk.
  * @param settings protect the backup step of that plan. As flags, they would be refused on a host with a configuration file
  * @param flags the operator's flags that shape the new cluster
  */
@@ -85,32 +86,27 @@ export function planOnOtherHost(
 ): CommandResult {
   const { kind, name, place, host } = source;
   const where = memberLocation(name, host ?? (kind === 'member' ? hostOf(place) : name));
-  const variables = settings === undefined ? [] : [...protectionVariablesOf(settings)];
-  // With `env`, the line works after `sudo`.
-  const environment = variables.length === 0 ? [] : ['env', ...variables.map(([variable, value]) => `${variable}=${value}`)];
+  const variables = settings === undefined ? new Map<string, string>() : protectionVariablesOf(settings);
   // A running member shows its own directory.
-  const recover = [...environment, 'etcd-warden', 'recover', ...(kind === 'disk' ? ['--data-dir', place] : [])];
+  const planner = command('etcd-warden', 'recover', ...(kind === 'disk' ? ['--data-dir', place] : []), '--plan', ...flags);
   const hasStore = (settings?.backup.stores.length ?? 0) > 0;
-  const title = `with systemd or kubeadm, one command on ${where} replaces this plan, and asks first`;
-  // Most of those flags work only in a plan.
-  const shorter = flags.length === 0 ? [{ title, commands: [command(...recover)] }] : [];
   const steps: Step[] = [
     ...(kind === 'member' && hasStore ? [safetyCopy(name, warden('backup', '--accept-no-quorum'))] : []),
     {
       title: 'print the plan on the host that has the newest data, and follow it',
       why: 'only that host can read the disk. It needs etcd-warden, but no configuration',
       where,
-      commands: [command(...recover, '--plan', ...flags)],
-      answer: 'the steps that restore this member, and add the others; it changes nothing',
-      notes: variables.length === 0 ? [] : [PROTECTION_NOTE],
+      commands: [withVariables(variables, planner)],
+      answer: 'the steps that restore its data; it changes nothing',
+      notes: variables.size === 0 ? [] : [PROTECTION_NOTE],
     },
     ...(hasStore
       ? [{ ...acceptStep([warden('backup', '--accept-cluster')]), title: 'once it runs: accept the new cluster, and back it up' }]
       : []),
   ];
   return {
-    json: { outcome: 'planned', shorter: shorter.map(stepJson), steps: steps.map(stepJson), newest: candidatesJson(ranked) },
-    text: narrow([shorterText(shorter), candidatesText(ranked, warden), stepsText(steps)]),
+    json: { outcome: 'planned', shorter: [], steps: steps.map(stepJson), newest: candidatesJson(ranked) },
+    text: narrow([candidatesText(ranked, warden), stepsText(steps)]),
   };
 }
 

@@ -74,14 +74,9 @@ function protectionFlagsOf(settings: ClusterConfig | undefined, name: CommandNam
 type Options = Readonly<Record<string, unknown>>;
 
 /** These flags shape the new cluster and its data, so they mean the same on every host. */
-const CLUSTER_FLAGS = [
-  'initial-cluster',
-  'initial-cluster-token',
-  'attempt',
-  'etcd-version',
-  'bump-revision',
-  ...DATABASE_FLAGS.map(([spelling]) => spelling.slice('--'.length).split(' ')[0]!),
-];
+const DATA_FLAGS = ['etcd-version', 'bump-revision', ...DATABASE_FLAGS.map(([spelling]) => spelling.slice('--'.length).split(' ')[0]!)];
+const CLUSTER_FLAGS = ['initial-cluster', ...DATA_FLAGS];
+const ACCEPT_FLAGS = ['salvage', 'accept-missing-writes', 'accept-suspect', 'accept-no-auth'];
 const HOST_FLAGS = ['image', 'credentials', 'platform', 'member', 'name', 'initial-advertise-peer-urls', 'data-dir', 'wal-dir', 'owner'];
 const SOURCE_FLAGS = ['store', 'accept-suspect', 'accept-unsigned', 'accept-no-auth'];
 
@@ -99,7 +94,23 @@ export function newestDataFlags({ member = [], name = [], ...options }: RestoreI
 
 /** Returns the flags for the plan of a disk on another host. */
 export function otherHostFlags(options: Options): string[] {
-  return repeated(options, [...CLUSTER_FLAGS, 'platform', 'owner', 'salvage', 'accept-missing-writes', 'accept-suspect', 'accept-no-auth']);
+  return repeated(options, [...CLUSTER_FLAGS, 'platform', 'owner', ...ACCEPT_FLAGS]);
+}
+
+/** Returns the flags that the `recover` commands of a runbook repeat. */
+export function recoverFlagsOf(options: Options): Record<'dataFlags' | 'hostFlags' | 'localFlags', string[]> {
+  return {
+    dataFlags: repeated(options, [
+      'lost',
+      ...DATA_FLAGS,
+      ...ACCEPT_FLAGS,
+      'accept-unsigned',
+      'skip-hash-check',
+      'initial-advertise-peer-urls',
+    ]),
+    hostFlags: repeated(options, ['platform', 'owner']),
+    localFlags: repeated(options, ['store', 'onto', 'etcd']),
+  };
 }
 
 function repeated(options: Options, names: readonly string[]): string[] {

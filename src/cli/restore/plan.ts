@@ -1,8 +1,8 @@
-/** Prints the plan for a source that is known: `restore --plan`, and `recover --plan` once it has its source. */
+/** Prints the plan for a source that is known: `restore --plan`, and `recover --plan` where `recover` cannot act. */
 import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import { errorDetails } from '../../errors.ts';
 import { releaseOf } from '../../mvcc/head.ts';
-import type { DetectedPlatform } from '../../platform/platform.ts';
+import { type DetectedPlatform, hasOwnProcedure } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import type { DataSource } from '../../restore/candidates/types.ts';
 import { readPeerSource } from '../../restore/flows/peer-stores.ts';
@@ -26,8 +26,6 @@ import { previewOptionsOf, previewResult } from './preview.ts';
 /** The etcd-warden image does not contain etcdutl. */
 const JOB_BUILDER = { name: 'native', reason: 'etcdutl is not available in the Jobs' } as const;
 
-export type PlanCall = RestoreCall & Partial<Pick<PlanOptions, 'mayRestoreOne'>>;
-
 /** What a plan says about its data, before the steps. */
 interface Introduction {
   readonly json: Readonly<Record<string, unknown>>;
@@ -38,7 +36,7 @@ interface Introduction {
 }
 
 /** Plans the source that the operator has named, whatever newer data there is. */
-export async function printPlan(call: PlanCall, options: RestoreOptions): Promise<CommandResult> {
+export async function printPlan(call: RestoreCall, options: RestoreOptions): Promise<CommandResult> {
   const { invocation, inputs } = call;
   const planned = await makePlan(call, options);
   const { readPlanLoss } = await import('../../restore/loss/restore.ts');
@@ -47,13 +45,17 @@ export async function printPlan(call: PlanCall, options: RestoreOptions): Promis
   return planResult(call, planned, loss === undefined ? { json: {}, text: undefined } : lossIntroduction(call, planned, loss));
 }
 
-export function makePlan(call: PlanCall, options: RestoreOptions): Promise<PlannedRestore> {
-  const { invocation, settings, inputs, pods } = call;
+export function makePlan(call: RestoreCall, options: RestoreOptions): Promise<PlannedRestore> {
+  const inPods = call.pods?.podRestoreFor(options);
+  return runPlan(withPlanToken(inPods?.restoreOptions ?? options), call.inputs, planOptionsOf(call, inPods), call.invocation.context);
+}
+
+type PodRestore = ReturnType<NonNullable<RestoreCall['pods']>['podRestoreFor']>;
+
+export function planOptionsOf(call: RestoreCall, inPods?: PodRestore): PlanOptions {
+  const { invocation, settings, inputs } = call;
   const { context } = invocation;
-  const inPods = pods?.podRestoreFor(options);
-  const planning: PlanOptions = {
-    mayRestoreOne: call.mayRestoreOne === true,
-    settings,
+  return {
     storeFlags: hasStores(invocation.loaded) ? storeFlags(invocation) : undefined,
     commandFor: (platform) => hostCommandBuilder(call, platform),
     flags: planFlagsOf(invocation, settings),
@@ -67,7 +69,6 @@ export function makePlan(call: PlanCall, options: RestoreOptions): Promise<Plann
       return (await import('../../restore/flows/from-pod.ts')).adaptToHosts(onHosts, invocation, settings, prepared, inputs);
     },
   };
-  return runPlan(withPlanToken(inPods?.restoreOptions ?? options), inputs, planning, context);
 }
 
 export function planResult(
@@ -112,17 +113,31 @@ export function replanCommand({ invocation, pods }: RestoreCall, args: readonly 
   return pods === undefined ? warden(...args) : planCommand(pods.unit, warden(...args, '--manifest', '-'), undefined, pods.beside);
 }
 
-function lossIntroduction(call: RestoreCall, { prepared }: PlannedRestore, { account, hasQuorum }: PlanLoss): Introduction {
-  const advice = hasQuorum
-    ? 'To keep these writes, first back up the running cluster. That backup becomes `latest`, but this plan keeps its source:'
-    : 'To keep these writes, plan with the newest data instead:';
-  const keepCommand = hasQuorum
-    ? backupCommandOf(call, prepared.platform)
-    : replanCommand(call, ['recover', '--plan', ...newestDataFlags(call.invocation.options)]);
+function lossIntroduction(call: RestoreCall, { prepared }: PlannedRestore, loss: PlanLoss): Introduction {
+  const { title, commands } = keepAdviceOf(call, prepared.platform, loss);
   return {
-    json: { loss: account, keepCommand },
+    json: { loss: loss.account, keepCommand: commands[0] },
     hasLostRow: true,
-    text: [narrow([lostText(account), '', advice]), '', verbatim(`    ${keepCommand}`), ''],
+    text: [narrow([lostText(loss.account), '', `${title}:`]), '', verbatim(`    ${commands[0]}`), ''],
+  };
+}
+
+/** Says how to keep the writes that a named source gives up. */
+export function keepAdviceOf(
+  call: RestoreCall,
+  host: DetectedPlatform,
+  { hasQuorum }: PlanLoss,
+): { readonly title: string; readonly commands: readonly [string] } {
+  if (hasQuorum)
+    return {
+      title: 'To keep these writes, first back up the running cluster. That backup becomes `latest`, but this plan keeps its source',
+      commands: [backupCommandOf(call, host)],
+    };
+  const keepsMembers = call.pods === undefined && !hasOwnProcedure(host);
+  const options = { ...call.invocation.options, ...(keepsMembers && { initialCluster: undefined }) };
+  return {
+    title: 'To keep these writes, plan with the newest data instead',
+    commands: [replanCommand(call, ['recover', '--plan', ...newestDataFlags(options)])],
   };
 }
 
@@ -160,7 +175,11 @@ interface MemberData {
 }
 
 /** For data on this host. */
-function localDataJson({ source }: RestorePlan, { summary }: PreparedRestore, data: MemberData): Record<string, unknown> {
+export function localDataJson(
+  { source }: Pick<RestorePlan, 'source'>,
+  { summary }: PreparedRestore,
+  data: MemberData,
+): Record<string, unknown> {
   const preview = previewJson(source.revision, data);
   const etcdVersion = summary && releaseOf(summary.head);
   return {

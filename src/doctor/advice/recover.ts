@@ -14,46 +14,38 @@ import { locationOf } from '../rolling/command-builders.ts';
 import type { AdviceFacts, Adviser } from './types.ts';
 
 const LAST_RESORT = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
-const ANSWER = 'the restore plan; the command changes nothing';
+const ANSWER = 'the steps for every host; the command changes nothing';
 const MANUAL_NOTE = 'docs/guides/restore.md has the steps';
-export const MANUAL_REASON = 'the plan also works on hosts without kubeadm or systemd';
+const MAJORITY_LOST = 'only if a majority of the members is permanently lost';
 
 /**
- * `recover` comes first where it may work. The plan works everywhere.
+ * `recover` does the work wherever it can act. Elsewhere, its plan has the procedure.
  * @param where the host for `recover`, unless the facts name a survivor
  */
 export function restoreSteps(facts: AdviceFacts, where = 'the host of one member'): Step[] {
-  const { hasStore, warden, host } = facts;
+  const { warden, host } = facts;
   const notes = newestDataNotes(facts);
-  const title = 'only if a majority of the members is permanently lost';
-  const pods = host?.platform === 'statefulset' ? host.unit : undefined;
-  const planner = warden('recover', '--plan', ...(pods === undefined ? [] : ['--manifest', '-']));
-  // On a host, the disk of a survivor is enough. The Jobs of a StatefulSet read only backups.
-  const canPlan = hasStore || pods === undefined;
-  const plan = {
-    title: `${title}: restore the cluster`,
-    why: LAST_RESORT,
-    decision: true,
-    ...(canPlan
-      ? { commands: [pods === undefined ? planner : planCommand(pods, planner)], answer: ANSWER, notes }
-      : { commands: [], notes: [...notes, MANUAL_NOTE] }),
-  };
-  const first =
-    pods === undefined
-      ? mayRecover(host) && !isUnderDocker(facts) && recoverStep(facts, notes, where)
-      : recoverPodsStep(pods, `${title}: recover the cluster`, notes);
-  if (first === false) return [{ ...plan, notes: [...plan.notes, ...composeNotes(facts)] }];
-  const why = pods === undefined ? MANUAL_REASON : 'the plan needs etcd-warden only in the pods, but reads no volume';
-  const image = 'if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION';
-  const isOutside = pods !== undefined && viaKubectlExec(pods, planner) === planner;
-  const planNotes = isOutside ? [image] : [];
+  if (host?.platform === 'statefulset' && host.unit !== undefined) return restorePodsSteps(host.unit, facts, notes);
+  if (canRecover(facts)) return [recoverStep(facts, notes, where)];
+  const plan = { commands: [warden('recover', '--plan')], answer: ANSWER, notes: [...notes, ...composeNotes(facts)] };
+  return [{ title: `${MAJORITY_LOST}: restore the cluster`, why: LAST_RESORT, ...plan, decision: true }];
+}
+
+function restorePodsSteps(pods: string, { hasStore, warden }: AdviceFacts, notes: readonly string[]): Step[] {
+  const planner = warden('recover', '--plan', '--manifest', '-');
+  const isOutside = viaKubectlExec(pods, planner) === planner;
+  const imageNotes = isOutside ? ['if the StatefulSet has no etcd-warden container, add --image REGISTRY/etcd-warden:VERSION'] : [];
+  // The Jobs of the plan read only backups.
+  const plan = hasStore
+    ? { commands: [planCommand(pods, planner)], answer: ANSWER, notes: imageNotes }
+    : { commands: [], notes: [MANUAL_NOTE] };
   return [
-    first,
+    recoverPodsStep(pods, `${MAJORITY_LOST}: recover the cluster`, notes),
     {
+      title: `${MAJORITY_LOST}, as an alternative: restore the cluster manually`,
+      why: 'the plan needs etcd-warden only in the pods, but reads no volume',
       ...plan,
-      title: `${title}, as an alternative: restore the cluster manually`,
-      why,
-      notes: canPlan ? planNotes : [MANUAL_NOTE],
+      decision: true,
     },
   ];
 }
@@ -63,9 +55,18 @@ export function isUnderDocker({ host, docker }: AdviceFacts): boolean {
   return host.platform === 'docker' || (host.platform === 'plain' && host.inside !== undefined);
 }
 
+/** `recover` needs etcd's container, and must run on its host. */
+function needsComposeRestore(facts: AdviceFacts): boolean {
+  return isUnderDocker(facts) && (facts.host?.local === undefined || isStandaloneContainer());
+}
+
+function canRecover(facts: AdviceFacts): boolean {
+  return mayRecover(facts.host) && !needsComposeRestore(facts);
+}
+
 export function composeNotes(facts: AdviceFacts, source: readonly string[] = ['--latest']): string[] {
   const restore = command('restore', ...source, '--data-dir', 'DATA_DIR', '--replace');
-  return isUnderDocker(facts)
+  return needsComposeRestore(facts)
     ? [`under Docker Compose, stop etcd, and run \`${restore}\` in a container that has its volume: ${COMPOSE_TUTORIAL}`]
     : [];
 }
@@ -138,7 +139,7 @@ export function onlyVoterSteps(condition: string, why: string, facts: AdviceFact
     dataDir === undefined
       ? undefined
       : ['--from-data-dir', dataDir, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]), '--onto', backup];
-  if (!mayRecover(host)) return [{ ...plan, title: `${condition}: ${what}`, why, notes: composeNotes(facts, [backup]) }];
+  if (!canRecover(facts)) return [{ ...plan, title: `${condition}: ${what}`, why, notes: composeNotes(facts, [backup]) }];
   return [
     {
       title: `${condition}: ${what}`,
@@ -152,7 +153,7 @@ export function onlyVoterSteps(condition: string, why: string, facts: AdviceFact
       answer: 'what is lost, then a question',
       decision: true,
     },
-    { ...plan, title: 'or restore it manually', why: MANUAL_REASON },
+    { ...plan, title: 'or restore it manually', why: 'the plan also works if `recover` refuses this host' },
   ];
 }
 
@@ -165,13 +166,14 @@ export const suspectSteps: Adviser = ({ steps = [] }, facts) => [
   ),
 ];
 
-export function goBackCommandOf(source: readonly string[], { host, warden }: AdviceFacts): Pick<Step, 'where' | 'commands' | 'answer'> {
+export function goBackCommandOf(source: readonly string[], facts: AdviceFacts): Pick<Step, 'where' | 'commands' | 'answer'> {
+  const { host, warden } = facts;
   const answer = 'what the running cluster would lose, then a question';
   if (host?.platform === 'statefulset' && host.unit !== undefined) {
     const { where, commands } = recoverPodsStep(host.unit, '');
     return { where, commands: commands.map((line) => `${lineOf(line)} ${command(...source)}`), answer };
   }
-  if (mayRecover(host)) return { where: 'the host of one member', commands: [warden('recover', ...source)], answer };
+  if (canRecover(facts)) return { where: 'the host of one member', commands: [warden('recover', ...source)], answer };
   return { commands: [warden('restore', ...source, '--plan')], answer: ANSWER };
 }
 

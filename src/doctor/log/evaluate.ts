@@ -5,7 +5,6 @@ import { plural } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { command, quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
-import { MANUAL_REASON } from '../advice/recover.ts';
 import type { Finding } from '../types.ts';
 import { type Election, electionCauseOf, type ElectionSummary, isPlanned, type Names, reasonOf } from './elections.ts';
 import { type Exit, isWait } from '../../etcd/log/exits.ts';
@@ -121,14 +120,8 @@ function recoverSteps({ name, dataDir }: LogHistory): Step[] {
       title: 'only if it is the only member, or the others have no quorum: recover the cluster instead',
       why: 'no other member can then provide the data. The command uses the newest intact data, and asks first',
       where: name || 'the host of the member',
-      commands: ['etcd-warden recover'],
+      commands: [command('etcd-warden', 'recover', ...directory)],
       notes: ['without a configuration file, add --from with the store of the backups'],
-      decision: true,
-    },
-    {
-      title: 'or restore the cluster manually',
-      why: MANUAL_REASON,
-      commands: [command('etcd-warden', 'recover', '--plan', ...directory)],
       decision: true,
     },
   ];

@@ -106,7 +106,7 @@ describe('fatal errors', () => {
         `etcd-warden member replace ${member} --dry-run`,
         `etcd-warden member replace ${member} --yes --data-dir /var/lib/etcd/${member}`,
         // It may be the only member.
-        ...(code === 'other-cluster' ? [] : ['etcd-warden recover', `etcd-warden recover --plan --data-dir /var/lib/etcd/${member}`]),
+        ...(code === 'other-cluster' ? [] : [`etcd-warden recover --data-dir /var/lib/etcd/${member}`]),
       ]);
       expect(report.verdict).toBe('bad');
     }

@@ -202,7 +202,7 @@ function quorumAfterGates(view: ClusterView, others: readonly Member[], { old }:
   if (old === undefined || old.learner) return [];
   const voters = votersOf({ members: others });
   if (voters.length === 0) {
-    const restore = `\`${command('etcd-warden', 'recover', '--cluster', view.cluster)}\`, or manually with \`${command('etcd-warden', 'recover', '--plan', '--cluster', view.cluster)}\``;
+    const restore = `\`${command('etcd-warden', 'recover', '--cluster', view.cluster)}\``;
     return [
       gate('quorum-after', 'refused', `${memberText(labelOf(old))} is the only voter: no other member has its data`, {
         hint: `${SINGLE_MEMBER_HINT}. If it has always been the only member, restore it: ${restore}. If it still responds, you can add another member first: \`etcd-warden member add\``,

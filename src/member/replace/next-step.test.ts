@@ -272,7 +272,7 @@ describe('the rules', () => {
   test('refuse if quorum is lost or would be lost', () => {
     expect(refusals(state([member(1), down(2), down(3)]))).toEqual(['no-quorum', 'member-down', 'quorum-after']);
     expect(refusals(state([member(3)], {}), { healthy: true })).toEqual(['quorum-after']);
-    expect(quorumRecoveryHint({ cluster: 'prod' })).toMatch(/recover --cluster prod.*newest data.*recover --plan --cluster prod/);
+    expect(quorumRecoveryHint({ cluster: 'prod' })).toMatch(/recover --cluster prod.*newest data/);
   });
 
   test('refuse if a second member is broken, unless --degraded is given and a majority remains', () => {

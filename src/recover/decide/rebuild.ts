@@ -179,7 +179,7 @@ function supersededClusters(situation: SituationFacts, source: GatheredFacts['so
     return new Refusal(
       'other-cluster',
       `the backups are of cluster ${clusterId}, whose member ${running.name} is running, and this host belongs to cluster ${own.clusterId}`,
-      'run `recover` on a host of that cluster, or without its stores. To make this host its member, use `etcd-warden member replace` with its --endpoints, and --peer-urls. For a separate copy of it, such as for staging, name the source and add --plan, with the new members in --initial-cluster',
+      'run `recover` on a host of that cluster, or without its stores. To make this host its member, use `etcd-warden member replace` with its --endpoints, and --peer-urls. For a separate copy of it, such as for staging, use `etcd-warden restore SOURCE --plan`, with the new members in --initial-cluster',
     );
   const isSourceOfOwnCluster = source.clusterId !== undefined && source.clusterId === own.clusterId;
   return isSourceOfOwnCluster ? [own] : [own, { clusterId, members }];

@@ -110,7 +110,7 @@ async function refuseOwnApiServer({ kubectl, set, helpers }: Session): Promise<v
   if (await helpers.run(await helpers.spare(), 'backsApiServer', { path, uid, resourceVersion }))
     throw refused(
       `this etcd holds the data of the API server that kubectl uses (context ${kubectl.context}), so nothing could start its pods again`,
-      'recover it on a node: run the same command there without --statefulset, and add --plan for the manual steps',
+      'recover it on a node: run the same command there without --statefulset',
     );
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { absentMemberWarnings, chooseLoneMember, type MemberPresence } from './absent-members.ts';
+import { absentMemberWarnings, type MemberPresence } from './absent-members.ts';
 
 const member = (n: number) => ({ name: `m${n}`, peerUrls: [`http://10.0.0.${n}:2380`] });
 const peer = (n: number, voters = [1, 2, 3], clusterId = 0xabcn) => ({
@@ -30,29 +30,10 @@ test('there is no warning if every other host responds, or if the plan is for ne
   expect(warning([], { planned: planned([2], 2) })).toBeUndefined();
 });
 
-test('members that do not respond are named, with the command that plans one member alone', () => {
-  expect(warning([])).toMatch(/^m1, m3 do not respond.*never reaches a quorum.*plan with `recover`/);
+test('members that do not respond are named, with the command that recovers one member alone', () => {
+  expect(warning([])).toMatch(/^m1, m3 do not respond.*never reaches a quorum.*use `recover`/);
   expect(warning([peer(1)])).toMatch(/^m3 does not respond.*the check of the restored cluster fails/);
 });
-
-test.each([
-  ['the member of this host', { here: [2], up: [3] }, 'm2; silent: m1'],
-  ['a member that responds, from another host', { up: [2] }, 'm2; silent: m1,m3'],
-  ['the source, if all addresses are local', { here: [1, 2, 3], source: 'm3' }, 'm3; silent: m1,m2'],
-  ['the member of this host, for a copy from a dead one', { here: [1], source: 'm3' }, 'm1; silent: m2,m3'],
-  ['the member that the operator names', { here: [1, 3], up: [1], chosen: 'm3' }, 'm3; silent: m2'],
-  ['all members if each responds', { here: [1], up: [2, 3] }, undefined],
-  ['all members if this host has them all', { here: [1, 2, 3], installed: [1, 2, 3] }, undefined],
-  ['all members if no host is known to be up', {}, undefined],
-] as [string, { here?: number[]; up?: number[]; installed?: number[]; source?: string; chosen?: string }, string | undefined][])(
-  'a recovery restores %s',
-  (_, { here = [], up = [], installed = [], source, chosen }, expected) => {
-    const voters = [1, 2, 3].map((n) => ({ ...member(n), here: here.includes(n), isInstalledHere: installed.includes(n) }));
-    const lone = chooseLoneMember(voters, { peers: up.map((n) => peer(n)), endpoints: [] }, { source, chosen });
-    const silent = lone?.others.filter(({ isSilent }) => isSilent).map(({ name }) => name);
-    expect(lone && `${lone.restored.name}; silent: ${silent?.join()}`).toBe(expected);
-  },
-);
 
 test('a replaced member is named, with the flag for the current members', () => {
   expect(warning([peer(1, [1, 2, 4])])).toMatch(/^this plan is for m3, .*`--initial-cluster m1=\S+,m2=\S+,m4=http:\/\/10\.0\.0\.4:2380`/);

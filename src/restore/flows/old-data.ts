@@ -9,7 +9,7 @@ import type { StoredMember } from '../../mvcc/members.ts';
 import { isSameFile } from '../../platform/instances/files.ts';
 import { areDifferentClusters, DEFAULT_CLUSTER_ID } from '../../platform/instances/match.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { mayRecover } from '../../platform/platform.ts';
+import { mayRecoverUnattended } from '../../platform/platform.ts';
 import { command } from '../../util/quote.ts';
 import { resolveLocation } from '../build/directory/location.ts';
 import { newCluster } from '../build/identity.ts';
@@ -202,7 +202,7 @@ function writtenDirectoriesOf({ request }: PreparedRestore): string[] {
 /** Returns the `recover` command for the same data, if it could replace the data of this host's etcd. */
 export function recoverCommandOf({ source }: RestoreOptions, { platform }: PreparedRestore, input: PlanInput): string | undefined {
   const isMoved = input.targets.some(({ here, movedFrom }) => here === true && movedFrom !== undefined);
-  if (!isMoved || platform.doubt !== undefined || !mayRecover(platform)) return undefined;
+  if (!isMoved || platform.doubt !== undefined || !mayRecoverUnattended(platform)) return undefined;
   return command('etcd-warden', 'recover', ...repeatedArgsOf(source, input));
 }
 

@@ -1,37 +1,32 @@
 /** Plans a restore for all hosts. Nothing is changed. */
 import { randomBytes } from 'node:crypto';
 import type { Backup } from '../../catalog/types.ts';
-import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { type DetectedPlatform, mayRecover } from '../../platform/platform.ts';
+import type { DetectedPlatform } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/instances/distributions.ts';
 import type { Step } from '../../step.ts';
 import { compareNames, pushAll } from '../../util/values.ts';
-import { optionalFlag } from '../../util/quote.ts';
 import { ACCEPT_MISSING_WRITES } from '../from-member/loss-policy.ts';
 import type { LoginChanges } from '../logins/changes.ts';
 import { isListed } from '../membership.ts';
-import { contentArgs, noAuthArgs } from '../plan/commands.ts';
-import { besideOriginal, formerMemberWarnings, keepOffSteps, omittedMemberWarnings } from '../plan/old-members.ts';
+import { besideOriginal, formerMemberWarnings, omittedMemberWarnings } from '../plan/old-members.ts';
 import { planRestore } from '../plan/plan.ts';
 import { type PlannedSurvivor, withAcceptance, withSurvivor } from '../plan/survivor.ts';
 import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import { findLeftOutNotes, type PreviewOptions, previewPrepared, v2WarningsOf } from './preview.ts';
 import type { Preview } from '../preview/preview.ts';
-import { absentMemberWarnings, findRejoining, loneRestoreOf, memberOptionsOf } from './absent-members.ts';
+import { absentMemberWarnings } from './absent-members.ts';
 import { findOwnCopiedManifests } from './host-state.ts';
 import { checkRestoreLogins } from './logins.ts';
-import { inspectOldData, type OldData, refuseForeignData, sourceArgsOf } from './old-data.ts';
+import { inspectOldData, type OldData, refuseForeignData } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
 import { quotaWarningsOf } from './quota.ts';
 import { refuseUnfinishedRecovery } from './recoveries.ts';
+import { putBackSteps, recoverSteps, type WardenCommand } from './shorter.ts';
 
 export interface PlanOptions {
-  /** `recover` restores only one member if a host may be dead. `restore` keeps all members, and so does a list of them. */
-  readonly mayRestoreOne: boolean;
-  readonly settings: ClusterConfig | undefined;
   /** The flags that name the stores. Undefined if there is none. */
   readonly storeFlags: readonly string[] | undefined;
   /** Builds a command for this host that reaches the cluster and the stores. */
@@ -74,10 +69,8 @@ export async function runPlan(
   planning: PlanOptions,
   context: JobContext,
 ): Promise<PlannedRestore> {
-  const forAll = await prepareRestore(options, inputs, context);
+  const prepared = await prepareRestore(options, inputs, context);
   try {
-    const lone = planning.mayRestoreOne && options.purpose.kind === 'host-plan' ? loneRestoreOf(forAll, options) : undefined;
-    const prepared = lone === undefined ? forAll : await forAll.withMembers(memberOptionsOf(lone));
     if (prepared.doubt !== undefined) throw prepared.doubt;
     await refuseUnfinishedRecovery(prepared, options.purpose);
     const old = await inspectOldData(prepared, inputs, context.signal);
@@ -87,9 +80,7 @@ export async function runPlan(
 
     const detected = planInputOf(options, prepared, inputs, planning.flags, context);
     const isEtcdRunningHere = replacesHostDirectories && prepared.platform.local?.some(({ isRunning }) => isRunning) === true;
-    const adapted = await planning.adapt(isEtcdRunningHere ? besideOriginal(detected) : detected, prepared);
-    const rejoining = lone && (await findRejoining(adapted, { lone, options, prepared, settings: planning.settings }, context.signal));
-    const input = rejoining === undefined ? adapted : { ...adapted, rejoining };
+    const input = await planning.adapt(isEtcdRunningHere ? besideOriginal(detected) : detected, prepared);
     const backupWarnings = await planning.findWarnings(prepared.request.source.backup);
     const memberWarnings = replacesHostDirectories
       ? [...omittedMemberWarnings(input), ...formerMemberWarnings(input), ...absentMembersOf(prepared, input, inputs)]
@@ -105,7 +96,7 @@ export async function runPlan(
     const storeCommands = planning.storeFlags && { accept: warden('accept-cluster'), backup: warden('backup') };
     const accepted = needsAcceptance(input, prepared) ? withAcceptance(saved, storeCommands) : saved;
     const token = options.isTokenGenerated === true ? { tokenGenerated: true as const } : {};
-    const plan = { ...accepted, ...token, steps: [...keepOffSteps(input), ...accepted.steps] };
+    const plan = { ...accepted, ...token };
 
     const preview = survivor ? undefined : await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context);
     const shorter = [...putBackSteps(input, preview, warden), ...recoverSteps(options, prepared, input, warden)];
@@ -113,20 +104,20 @@ export async function runPlan(
     const refusals = refusal === undefined ? prepared.refusals : [refusal, ...prepared.refusals];
     return { prepared: { ...prepared, refusals }, plan, shorter, preview: preview && { ...preview, logins }, logins, replaced: old.paths };
   } finally {
-    await forAll.close();
+    await prepared.close();
   }
 }
 
 /** A restore records its cluster only in the stores that it reads. Other hosts may read a copy, or lack the signing key. */
 function needsAcceptance(input: PlanInput, { survivor, replacement }: PreparedRestore): boolean {
-  const { source, cluster, oldMembers = [], targets, fromPod, planPods, rejoining } = input;
+  const { source, cluster, oldMembers = [], targets, fromPod, planPods } = input;
   const isClone = replacement.original.length > 0;
   if (isClone || fromPod !== undefined || planPods !== undefined) return false;
   if (survivor !== undefined) return true;
   // The endpoints of this host lead only to old addresses.
   const isInPlace = cluster.members.some((member) => isListed(member, [...oldMembers, ...replacement.members]));
   const isRecordedHere = source.kind === 'backup' && targets.some(({ here }) => here === true);
-  return isInPlace && (!isRecordedHere || rejoining !== undefined);
+  return isInPlace && !isRecordedHere;
 }
 
 interface Planning {
@@ -169,7 +160,6 @@ function plannedSurvivorOf(
     backup: storeFlags && planning.commandFor(platform)('backup', '--accept-no-quorum'),
     isCloned: replacement.original.length > 0 && survivor.usedBy === undefined,
     isEtcdRunningHere,
-    isAlone: input.rejoining !== undefined,
   };
 }
 
@@ -199,55 +189,4 @@ async function completePlan(input: PlanInput, warnings: readonly string[]): Prom
   const rancherNode = rancher && (await readRancherNode(rancher));
   const plan = planRestore({ ...input, rancherNode, copiedManifests: await findOwnCopiedManifests(input) });
   return { ...plan, warnings: [...warnings, ...plan.warnings] };
-}
-
-// Finds the commands that can replace all steps of a plan. Pure.
-
-type WardenCommand = (...args: readonly string[]) => string;
-
-/** A cluster that still works can get single keys back. */
-function putBackSteps({ source, content, replacement }: PlanInput, preview: Preview | undefined, warden: WardenCommand): Step[] {
-  const { with: current, groups = [] } = preview?.compared ?? {};
-  const group = groups.find(({ back, changed }) => back + changed > 0);
-  const isClone = (replacement?.original.length ?? 0) > 0;
-  if (isClone || current?.kind !== 'cluster' || !current.quorum || group === undefined) return [];
-  const get = (...what: readonly string[]): string =>
-    warden('get', source.name, ...what, ...optionalFlag('--revision', content.revision?.toString()));
-  const { prefix, namespace = 'NAMESPACE' } = group;
-  if (prefix === undefined)
-    return [{ title: 'if only a few objects are wrong or gone, print them for kubectl', commands: [get('-n', namespace, '--yaml')] }];
-  const text = prefix.toString('latin1');
-  const isPlainArgument = /^[\w/][!-~]*$/u.test(text);
-  const title = 'if only a few keys are wrong or gone, put back those of a prefix. It asks first, and etcd keeps running';
-  return [{ title, commands: [get(isPlainArgument ? text : 'PREFIX', '--put-prefix')] }];
-}
-
-/** `recover` keeps the members and their directories. */
-function recoverSteps(
-  options: RestoreOptions,
-  { platform, replacement }: PreparedRestore,
-  input: PlanInput,
-  warden: WardenCommand,
-): Step[] {
-  const { cluster, oldMembers = [], rejoining, targets, planPods } = input;
-  if (planPods !== undefined)
-    return [{ title: '`recover --statefulset` does these steps itself: docs/guides/recovery-statefulset.md', commands: [] }];
-  const hasOldMembers = cluster.members.every((member) => isListed(member, [...oldMembers, ...replacement.members]));
-  const hasAllMembers = rejoining !== undefined || replacement.omitted.length === 0;
-  const keepsDirectories = targets.every(({ movedFrom }) => movedFrom === undefined);
-  const isSupported = mayRecover(platform) && options.platform !== 'plain';
-  if (!hasOldMembers || !hasAllMembers || !keepsDirectories || !isSupported) return [];
-  if (platform.local === undefined)
-    return [
-      { title: "on a member's host with systemd or kubeadm, `recover` does these steps itself: docs/guides/recovery.md", commands: [] },
-    ];
-  // Without a source, it finds the same disk.
-  const source = options.foundIn === undefined ? sourceArgsOf(options.source, input) : [];
-  const content = contentArgs({ ...options.content, revision: input.content.revision });
-  return [
-    {
-      title: 'one command on this host replaces this plan, and asks first',
-      commands: [warden('recover', ...source, ...content, ...noAuthArgs(input))],
-    },
-  ];
 }

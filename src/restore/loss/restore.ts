@@ -36,11 +36,13 @@ interface Replacing extends Pick<KeptSource, 'logins'> {
   readonly replaced: readonly DataPaths[];
   /** Further histories, such as those of running members. */
   readonly others?: readonly DataCopy[];
+  /** They include the members that do not respond. Only those can have writes beyond the data of a member. */
+  readonly listsAllMembers?: boolean;
 }
 
 /** @throws only when the signal aborts */
 export async function readRestoreLoss(
-  { source, prepared, replaced, logins, others = [] }: Replacing,
+  { source, prepared, replaced, logins, others = [], listsAllMembers = false }: Replacing,
   inputs: RestoreInputs,
   { signal, now }: JobContext,
 ): Promise<LossAccount> {
@@ -58,7 +60,8 @@ export async function readRestoreLoss(
   if (stored !== undefined) pushAll(inStores, await readUndoneCopies(stored, revisionReached(prepared), signal));
   const otherDisks = replaced.filter(({ dataDir }) => !isWholeDisk(kept.source, dataDir));
   const onDisks = await Promise.all(otherDisks.map((paths) => readDiskCopy(paths, signal)));
-  const omissions = [...raftLogLossOf(prepared), ...omissionsOf(kept), laterWritesOf(kept, now())];
+  const laterWrites = 'member' in source && listsAllMembers ? [] : [laterWritesOf(kept, now())];
+  const omissions = [...raftLogLossOf(prepared), ...omissionsOf(kept), ...laterWrites];
   return readAccount(await readSourceCopy(kept, stored, signal), [...others, ...onDisks, ...inStores], signal, omissions);
 }
 
@@ -91,7 +94,7 @@ export function fixedSourceOf(source: RestoreOptions['source'], { request, chose
 
 // Makes the account of a plan. Unlike a restore, a plan may be made while the old members still run.
 
-interface Planned extends Pick<Replacing, 'source' | 'prepared' | 'replaced' | 'logins'> {
+interface Planned extends Replacing {
   readonly preview: Preview | undefined;
   /** The data directories that other hosts reported. */
   readonly elsewhere: readonly DataSource[];
@@ -108,11 +111,16 @@ export interface PlanLoss {
  * @throws only when the signal aborts
  */
 export async function readPlanLoss(planned: Planned, inputs: RestoreInputs, context: JobContext): Promise<PlanLoss | undefined> {
-  const { source, prepared, preview, elsewhere, logins } = planned;
+  const isClone = planned.prepared.replacement.original.length > 0;
+  if ('member' in planned.source || (isClone && planned.replaced.length === 0)) return undefined;
+  return readOldClusterLoss(planned, inputs, context);
+}
+
+/** @throws only when the signal aborts */
+export async function readOldClusterLoss(planned: Planned, inputs: RestoreInputs, context: JobContext): Promise<PlanLoss> {
+  const { prepared, preview, elsewhere, others: unseen = [] } = planned;
   const { signal } = context;
   const isClone = prepared.replacement.original.length > 0;
-  if ('member' in source || (isClone && planned.replaced.length === 0)) return undefined;
-
   const running = isClone ? undefined : await readNewestMember(prepared, inputs, signal);
   // A survivor reports its leader for a while after the quorum is lost. The comparison has tried a read.
   const current = preview?.compared?.with;
@@ -127,8 +135,8 @@ export async function readPlanLoss(planned: Planned, inputs: RestoreInputs, cont
   const onDisks = await Promise.all(
     abandoned.map(async (disk) => withHistory(await readDiskCopy(disk, signal), { remainsIn: disk.dataDir })),
   );
-  const others = [...members, ...onDisks, ...elsewhere.map(reportedCopyOf)];
-  return { account: await readRestoreLoss({ source, prepared, replaced, logins, others }, inputs, context), hasQuorum };
+  const others = [...members, ...onDisks, ...elsewhere.map(reportedCopyOf), ...unseen];
+  return { account: await readRestoreLoss({ ...planned, replaced, others }, inputs, context), hasQuorum };
 }
 
 async function readNewestMember(

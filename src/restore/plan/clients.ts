@@ -31,6 +31,8 @@ export interface StaleApiServers {
   readonly isThisHostRestarted: boolean;
 }
 
+export const UNKNOWN_API_SERVERS: StaleApiServers = { hosts: [], units: [], isThisHostRestarted: false };
+
 export interface KubernetesClients {
   readonly staleApiServers?: StaleApiServers | undefined;
   /** The data is older than the last state of the cluster. */

@@ -13,7 +13,7 @@ import { optionalFlag, quote } from '../../util/quote.ts';
 import { and, described, or, pipe, thenReady } from '../../util/script.ts';
 import { command, EACH_MEMBER_HOST, ssh, step, whereOf } from './step.ts';
 import { exportToStagingDir, inStagingDirOn, receiveOn } from './staging.ts';
-import type { EtcdutlProcedure, MemberPlan, PeerSource, PlanInput, PlanStep, PlanTarget } from './types.ts';
+import type { EtcdutlProcedure, HostNeeds, MemberPlan, PeerSource, PlanInput, PlanStep, PlanTarget } from './types.ts';
 
 const COPY_PURPOSE = 'Copy the data to the other host, where only you can read it.';
 
@@ -50,7 +50,7 @@ export function stagesCopies(input: PlanInput): boolean {
 }
 
 /** Copies the stored objects as they are, so an encrypted backup stays encrypted. */
-export function fetchCommands(input: PlanInput, member: NewMember, target: PlanTarget): Command[] {
+export function fetchCommands(input: PlanInput, member: Pick<NewMember, 'peerUrls'>, target: Pick<PlanTarget, 'here'>): Command[] {
   if (target.here === true) return [];
   const { source, stagingDir } = input;
   const host = hostOf(member.peerUrls[0] ?? '');
@@ -67,7 +67,7 @@ function copiedObjectsOf(input: PlanInput): PeerSource['segments'] {
 }
 
 /** Returns the name and the flags with which this host, or another one, reads the data. */
-function sourceOn(input: PlanInput, here: boolean): { readonly name: string; readonly flags: readonly string[] } {
+export function sourceOn(input: PlanInput, here: boolean): { readonly name: string; readonly flags: readonly string[] } {
   const { source, sourceFlags, peers } = input;
   if (here) return { name: source.name, flags: sourceFlags };
   const flags = peers?.flags ?? sourceFlags;
@@ -254,11 +254,10 @@ function whyNotEtcdutl({ content, areIdsUnknown }: PlanInput): string | undefine
 export function prepareHosts(input: PlanInput): PlanStep[] {
   const { fromPod, platform, source, sourceFlags, targets } = input;
   if (fromPod === undefined) return [];
-  const { keys, volumes, certificates } = fromPod;
+  const { certificates } = fromPod;
   const isRancher = PLATFORM_TABLE[platform].rancher !== undefined;
   const dataDirs = [...new Set(targets.map(({ dataDir }) => dataDir))].join(', ');
   const readCheck = `${sourceCommand(input, ...readArgs(input))} > /dev/null`;
-  const keysNote = `first put these files into ${KEYS_DIR}, from the copies that you keep outside the cluster: ${keys.join(', ')}\n${command('mkdir', '-p', '-m', '700', KEYS_DIR)}`;
   return [
     step({
       name: 'prepare-hosts',
@@ -268,8 +267,7 @@ export function prepareHosts(input: PlanInput): PlanStep[] {
       commands: [thenReady(...(isRancher || certificates.length === 0 ? [] : [command('ls', ...certificates)]), readCheck)],
       answer: '"ready"',
       notes: [
-        ...(keys.length === 0 ? [] : [keysNote]),
-        ...volumes.map((path) => `the store ${path} is a volume of the pod: mount or copy it to the same path on the host`),
+        ...hostNeedsNotes(fromPod),
         ...(isRancher
           ? []
           : [
@@ -278,6 +276,14 @@ export function prepareHosts(input: PlanInput): PlanStep[] {
         `retention removes ${source.name} in time. If you keep this plan for later, get a current one on a host. This finds the newest data; with --latest, it uses the newest backup:\n${sourceCommand(input, 'recover', '--plan', ...sourceFlags)}`,
       ],
     }),
+  ];
+}
+
+export function hostNeedsNotes({ keys, volumes }: HostNeeds): string[] {
+  const keysNote = `first put these files into ${KEYS_DIR}, from the copies that you keep outside the cluster: ${keys.join(', ')}\n${command('mkdir', '-p', '-m', '700', KEYS_DIR)}`;
+  return [
+    ...(keys.length === 0 ? [] : [keysNote]),
+    ...volumes.map((path) => `the store ${path} is a volume of the pod: mount or copy it to the same path on the host`),
   ];
 }
 
@@ -312,17 +318,17 @@ function readCommand(input: PlanInput, here: boolean): string {
  * The copy is only a note, because a host that has its own keys needs no SSH. It replaces no file. All hosts get the same
  * notes, so that their step is printed once.
  */
-function peerNotes({ files, variables, needsOwnLogin, config }: PeerSource, hosts: readonly string[]): Note[] {
+export function peerNotes({ files, variables, needsOwnLogin, config }: PeerSource, hosts: readonly string[]): Note[] {
   const pack = command('tar', '-C', '/', '-chf', '-', ...files.map((path) => path.slice(1)));
   const unpack = and('umask 077', 'tar -C / -xf - --skip-old-files --no-same-owner --no-same-permissions');
   const copies = hosts.map((host) => pipe(pack, ssh(host, unpack)));
   return [
     files.length > 0 && noteWith('if a host lacks the key files, first run its command on the host that printed the plan', ...copies),
     variables.length > 0 &&
-      `${config === undefined ? '' : 'unless its configuration provides them, '}first export ${variables.join(', ')} there, and use the same shell for the restore`,
+      `${config === undefined ? '' : 'unless its configuration provides them, '}first export ${variables.join(', ')} there, and use the same shell for the later commands`,
     needsOwnLogin && 'that host needs its own login to the store, such as a profile or an instance role',
     config !== undefined &&
-      `if its ${config.file} has the same store and keys, that file replaces the flags. To prevent that, omit ${PREFER_CONFIG}, also in the restore`,
+      `if its ${config.file} has the same store and keys, that file replaces the flags. To prevent that, omit ${PREFER_CONFIG}, also in later commands`,
   ].filter((note) => note !== false);
 }
 

@@ -1,20 +1,16 @@
-/** Adapts a plan to old members that get no restored data: they stay stopped or join later. A clone's original is left alone. */
+/** Adapts a plan to old members that get no restored data: they stay stopped. A clone's original is left alone. */
 import type { ListedVoter, MemberAddresses } from '../../etcd/cluster/address-probes.ts';
-import type { MemberSetup } from '../../platform/platform.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { manifestPathOf } from '../../platform/static-pods.ts';
-import { memberLocation, noteWith } from '../../step.ts';
+import { memberLocation } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/words.ts';
-import { optionalFlag } from '../../util/quote.ts';
 import { compareNames } from '../../util/values.ts';
 import { previousInitialCluster } from '../build/targets.ts';
-import { isContainerUnknown } from './docker.ts';
-import { command, EACH_MEMBER_HOST, step, whereOf } from './step.ts';
+import { command, EACH_MEMBER_HOST, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName } from './types.ts';
 
-export function omittedMemberWarnings({ replacement, rejoining }: PlanInput): string[] {
-  if (replacement === undefined || replacement.omitted.length === 0 || rejoining !== undefined) return [];
+export function omittedMemberWarnings({ replacement }: PlanInput): string[] {
+  if (replacement === undefined || replacement.omitted.length === 0) return [];
   const { members, omitted } = replacement;
   const them = plural(omitted.length, 'it', 'them');
   const risk = `${namesOf(omitted)} of the old cluster MUST STAY STOPPED: this restore leaves ${them} out, so clients would get the old data from ${them}`;
@@ -45,18 +41,12 @@ function formerMembersOf({ oldMembers = [], replacement, cluster }: PlanInput): 
 
 export function withOldMembers(steps: readonly PlanStep[], input: PlanInput, members: readonly MemberPlan[]): readonly PlanStep[] {
   const { omitted = [], original = [] } = input.replacement ?? {};
-  const { rejoining = [] } = input;
-  const hasOtherMembers = omitted.length + rejoining.length + original.length + formerMembersOf(input).length > 0;
+  const hasOtherMembers = omitted.length + original.length + formerMembersOf(input).length > 0;
   if (!hasOtherMembers) return steps;
-  const toStop = [
-    ...rejoining.filter(({ isSilent }) => !isSilent),
-    ...omitted.filter((member) => !rejoining.some(({ name }) => name === member.name)),
-  ];
   return steps.flatMap((each) => {
-    const stops = each.name === 'stop-etcd' ? toStop.map((member) => stopOmitted(each, member, input)) : [];
-    const joins = each.name === 'clean-up' ? [...joinSteps(input, members), ...startJoinedApiServers(steps, input)] : [];
+    const stops = each.name === 'stop-etcd' ? omitted.map((member) => stopOmitted(each, member, input)) : [];
     const own = onRestoredHosts(each, input, members);
-    return [...stops, ...joins, original.length === 0 ? own : sparingOriginal(own, original)];
+    return [...stops, original.length === 0 ? own : sparingOriginal(own, original)];
   });
 }
 
@@ -76,72 +66,6 @@ function stopOmitted(stop: PlanStep, member: ListedVoter, { platform, omittedUni
     commands: unit === undefined ? stop.commands : PLATFORM_TABLE[platform].stop(unit).commands,
     notes: [...stop.notes, 'a reboot must not start it either. If its host is unreachable, keep that host off. See docs/guides/members.md'],
   };
-}
-
-/** The hosts may be dead, so only an operator can tell whether the step is done. */
-export function keepOffSteps(input: PlanInput): PlanStep[] {
-  const { rejoining = [], platform, unit = 'etcd' } = input;
-  const silent = rejoining.filter(({ isSilent }) => isSilent);
-  if (silent.length === 0) return [];
-  return [
-    step({
-      name: 'stop-others',
-      title: 'stop the members that do not respond, or keep their hosts off until they join',
-      why: 'they may only be cut off from this host. Old members that run can form a second cluster, and clients would write to it',
-      where: silent.map(locationOf).join(', '),
-      commands: isContainerUnknown(input) ? [] : PLATFORM_TABLE[platform].stop(unit).commands,
-      notes: ['a host that is off needs no command. If you can start these members with their data, do that instead, and plan again'],
-      decision: true,
-    }),
-  ];
-}
-
-/** A member's host, as far as `member replace` must know it. */
-export interface JoiningHost extends ListedVoter, Pick<MemberSetup, 'unit' | 'walDir'> {
-  readonly platform: string;
-  readonly dataDir: string;
-}
-
-/**
- * Builds the command that replaces the data of a member's host with that of another cluster.
- * @param connection the flags that reach that cluster. With --endpoints, a command finds no certificates itself
- */
-export function joinCommand({ name, peerUrls, dataDir, walDir, platform, unit }: JoiningHost, connection: readonly string[]): string {
-  const directories = ['--data-dir', dataDir, ...optionalFlag('--wal-dir', walDir)];
-  const service = [
-    ...(platform === 'systemd' ? optionalFlag('--unit', unit) : []),
-    ...(platform === 'kubeadm' ? optionalFlag('--static-pod', unit && manifestPathOf(unit)) : []),
-  ];
-  return command('etcd-warden', 'member', 'replace', name, '--peer-urls', peerUrls.join(','), ...directories, ...service, ...connection);
-}
-
-export const JOIN_ANSWER = 'each step and what is lost, then a question. If it cannot start etcd itself, it says when and how to do that';
-
-function joinSteps({ rejoining = [] }: PlanInput, [restored]: readonly MemberPlan[]): PlanStep[] {
-  const ownPlan = command('etcd-warden', 'recover', '--join', restored?.clientUrls[0] ?? 'HOST', '--plan');
-  return rejoining.map(({ join, ...member }) =>
-    step({
-      name: 'join',
-      title: 'add the other members again, one host at a time, as soon as it is up',
-      why: 'the member gets its data from the new cluster, and its old data is moved aside. Start no other old host until it has joined',
-      where: locationOf(member),
-      member: member.name,
-      commands: [join ?? ownPlan],
-      answer: join === undefined ? 'the commands for that host' : JOIN_ANSWER,
-      notes: [
-        join !== undefined && noteWith('on a host that has other paths than this one, print the command with:', ownPlan),
-        'for a host that does not return, add a new one: docs/guides/members.md',
-      ].filter((note) => note !== false),
-    }),
-  );
-}
-
-/** On kubeadm, each API server uses the etcd of its own host. */
-function startJoinedApiServers(steps: readonly PlanStep[], { platform, rejoining = [] }: PlanInput): PlanStep[] {
-  const start = steps.find(({ name, commands }) => name === 'start-clients' && commands.length > 0);
-  if (platform !== 'kubeadm' || start === undefined) return [];
-  const why = 'do this on each host as soon as it has joined';
-  return rejoining.map((member) => ({ ...start, why, where: locationOf(member), member: member.name }));
 }
 
 /** Names the hosts, because "each member" could also mean the old ones. */

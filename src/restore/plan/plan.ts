@@ -16,9 +16,8 @@ import type { LeftOut, PlanInput, PlannedRevisionBump, PlanParts, PlanStep, Plan
 export function planRestore(input: PlanInput): RestorePlan {
   const { source, cluster, platform } = input;
   const { members, steps, jobs } = planParts(input);
-  const { stores, ...facts } = source;
   return {
-    source: { ...facts, gapMs: gapMs(input), stores: stores.map(({ name, address, local }) => ({ name, address, local })) },
+    source: plannedSourceOf(input),
     attempt: input.attempt,
     token: input.areIdsUnknown === true ? (input.givenToken ?? cluster.token) : cluster.token,
     tokenFrom: input.givenToken === undefined ? 'derived' : 'given',
@@ -34,6 +33,11 @@ export function planRestore(input: PlanInput): RestorePlan {
     ...(jobs === undefined ? {} : { jobs }),
     notInSnapshot: notInSnapshot(input),
   };
+}
+
+export function plannedSourceOf(input: PlanInput): RestorePlan['source'] {
+  const { stores, ...facts } = input.source;
+  return { ...facts, gapMs: gapMs(input), stores: stores.map(({ name, address, local }) => ({ name, address, local })) };
 }
 
 function planParts(input: PlanInput): PlanParts {

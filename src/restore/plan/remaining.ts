@@ -2,7 +2,7 @@
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { killPods } from '../../platform/static-pods.ts';
 import { type BriefSteps, briefSteps, type RemainingParts } from './brief.ts';
-import { clientFactsOf, clientSteps, type StaleApiServers, stopClientsNotes } from './clients.ts';
+import { clientFactsOf, clientSteps, stopClientsNotes, UNKNOWN_API_SERVERS } from './clients.ts';
 import { configureSteps } from './configure.ts';
 import { guessedUrlWarnings, memberSettings } from './members.ts';
 import { THIS_HOST } from './step.ts';
@@ -49,8 +49,6 @@ export function remainingSteps(given: InputAfterRestore, restored: readonly stri
   ];
   return { steps: steps.flatMap((part) => part ?? []), brief: briefSteps(input, parts), warnings: guessedUrlWarnings(input) };
 }
-
-const UNKNOWN_API_SERVERS: StaleApiServers = { hosts: [], units: [], isThisHostRestarted: false };
 
 function partsOf(input: InputAfterRestore, restored: readonly string[]): RemainingParts {
   const members = memberSettings(input);

@@ -14,7 +14,7 @@ export function step(fields: Omit<PlanStep, Optional> & Partial<Pick<PlanStep, O
   return { member: undefined, commands: [], answer: undefined, notes: [], ...fields };
 }
 
-export function whereOf({ name, host, here }: MemberSettings): string {
+export function whereOf({ name, host, here }: Pick<MemberSettings, 'name' | 'host' | 'here'>): string {
   return here === true ? `this host (${memberText(name)})` : `${name} (${host})`;
 }
 

@@ -27,8 +27,6 @@ export interface PlannedSurvivor extends Survivor {
   readonly isCloned?: boolean;
   /** A member runs on this host, on this data or on other data. */
   readonly isEtcdRunningHere?: boolean;
-  /** The plan restores one member, and has its own steps for the others. */
-  readonly isAlone?: boolean;
 }
 
 /** Steps that write or copy the file. */
@@ -36,7 +34,7 @@ const NEEDS_FILE: ReadonlySet<PlanStepName> = new Set(['fetch', 'export']);
 
 export function withSurvivor(plan: RestorePlan, survivor: PlannedSurvivor): RestorePlan {
   const { steps } = plan;
-  const isReplaced = ({ name }: PlanStep): boolean => name === 'prepare-hosts' || (name === 'stop-others' && survivor.isAlone !== true);
+  const isReplaced = ({ name }: PlanStep): boolean => name === 'prepare-hosts' || name === 'stop-others';
   const moved = steps.filter(({ name }) => NEEDS_FILE.has(name));
   const others = steps.filter((each) => !NEEDS_FILE.has(each.name) && !isReplaced(each));
   const stopAt = others.findLastIndex(({ name }) => name === 'stop-etcd' || name === 'stop-clients');
@@ -126,7 +124,7 @@ function stopSurvivor({ platform }: RestorePlan, { name, usedBy }: PlannedSurviv
 }
 
 /** An old member that comes back could form a quorum with another old member, and clients would write to that cluster. */
-function stopSteps(stop: PlanStep, { name, usedBy, isCloned, isEtcdRunningHere, isAlone }: PlannedSurvivor): PlanStep[] {
+function stopSteps(stop: PlanStep, { name, usedBy, isCloned, isEtcdRunningHere }: PlannedSurvivor): PlanStep[] {
   const others: PlanStep = {
     ...stop,
     name: 'stop-others',
@@ -139,7 +137,7 @@ function stopSteps(stop: PlanStep, { name, usedBy, isCloned, isEtcdRunningHere, 
       'if a host is unreachable, keep it powered off or disconnected from the network until its data directory has been moved away',
     ],
   };
-  if (stop.name !== 'stop-etcd' || isCloned === true || isAlone === true) return [stop];
+  if (stop.name !== 'stop-etcd' || isCloned === true) return [stop];
   if (usedBy === undefined && isEtcdRunningHere === true) return [others, { ...stop, where: 'this host', member: undefined }];
   return usedBy !== undefined
     ? [

@@ -1,6 +1,5 @@
 /** The input and output of a restore plan. The output is JSON-serializable, and cli/restore/plan-text.ts renders it as text. */
 import type { ConnectionSettings } from '../../etcd/client/etcdctl.ts';
-import type { ListedVoter } from '../../etcd/cluster/address-probes.ts';
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import type { LocalApiServer } from '../../platform/instances/api-server.ts';
@@ -78,13 +77,6 @@ export interface PlanTarget extends BuildTarget {
   readonly staleWalDir?: string;
 }
 
-export interface RejoiningMember extends ListedVoter {
-  /** It does not respond, so its host may be dead. */
-  readonly isSilent: boolean;
-  /** The command that makes it a member again. Undefined if only its own host can know that. */
-  readonly join: string | undefined;
-}
-
 /** What a restore has found on its host. Unlike a plan, it cannot assume that the operator has stopped anything. */
 export interface HostState {
   /** The data directory of an etcd that still runs, and that a restored member replaces. */
@@ -149,8 +141,6 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly replacement?: Replacement | undefined;
   /** The units of the omitted members that run on this host, by member. */
   readonly omittedUnits?: Readonly<Record<string, string | undefined>>;
-  /** Set if only one member is restored, and the others join it. */
-  readonly rejoining?: readonly RejoiningMember[];
   /** The peer URLs at which an etcd runs now. Those hosts have working listen URLs. */
   readonly livePeerUrls?: readonly string[];
   /** The members have new peer URLs, but one needs the directory or the port of the etcd that runs on this host. */
@@ -212,11 +202,12 @@ export interface HostNeeds {
 }
 
 /** JSON contains these names, so scripts match on them. */
-export type PlanStepName = HostStepName | SurvivorStepName | RancherStepName | StatefulSetStepName;
+export type PlanStepName = HostStepName | SurvivorStepName | RunbookStepName | RancherStepName | StatefulSetStepName;
 type HostStepName =
   | ('prepare-hosts' | 'fetch' | 'stop-clients' | 'stop-etcd' | 'restore' | 'configure' | 'start-etcd' | 'check')
   | ('move-copies' | 'start-clients' | 'restart-logins' | 'restart-caches' | 'elect-patroni' | 'roll-back' | 'clean-up');
-type SurvivorStepName = 'safety-copy' | 'keep-program' | 'stop-others' | 'save' | 'accept' | 'join';
+type SurvivorStepName = 'safety-copy' | 'keep-program' | 'stop-others' | 'save' | 'accept';
+type RunbookStepName = 'recover' | 'join';
 type RancherStepName =
   | ('export' | 'reset' | 'start-first' | 'move-db' | 'start-api-servers' | 'start-others')
   | ('replace-nodes' | 'place-snapshot' | 'rancher-restore' | 'add-nodes');
@@ -232,6 +223,8 @@ export interface PlanStep extends Step {
   /** The expected output. `answer` is its name in JSON. */
   readonly answer: string | undefined;
   readonly notes: readonly Note[];
+  /** Consecutive steps that have this wait for each other, so their commands must run at the same time. */
+  readonly parallel?: true;
 }
 
 export type EtcdutlProcedure =

@@ -10,7 +10,7 @@ import { HOUR_MS } from '../../util/units.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
 import { parseOwner } from '../build/directory/location.ts';
 import { refuseControlCharacters } from '../build/identity.ts';
-import { type MemberOptions, requireLocalMember, resolveMembers } from '../build/targets.ts';
+import { requireLocalMember, resolveMembers } from '../build/targets.ts';
 import { readInstalledEtcdVersion } from '../build/versions.ts';
 import { chooseMinor, type ChosenMinor } from '../build/release.ts';
 import { findHigherBump, findRun, refuseEndOfHistory } from './bump.ts';
@@ -25,16 +25,11 @@ import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts'
 
 export type { PreparedRestore, RestoreInputs, RestoreOptions };
 
-interface OpenRestore extends PreparedRestore {
-  /** Prepares the same data for other members. Closing either result closes both. */
-  withMembers(members: MemberOptions): Promise<PreparedRestore>;
-}
-
 /**
  * Returns the refusals of the checks instead of throwing them, so that a plan can show them all. The caller must close the result.
  * @throws WardenError for invalid options, or if there is no such backup
  */
-export async function prepareRestore(options: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<OpenRestore> {
+export async function prepareRestore(options: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<PreparedRestore> {
   validateOptions(options);
   // Start `etcd --version` now, because it takes a moment. It is awaited below, unless another error comes first.
   const installedVersion = readInstalledEtcdVersion(context.signal);
@@ -46,29 +41,26 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
     const withInstances = { ...inputs, instances: inputs.instances ?? (await listInstances(context.signal)) };
     const minor = await chooseEtcdRelease(options, opened, installedVersion);
     const leases = await searchLeases(options, opened, { ...inputs, stores: opened.stores ?? inputs.stores }, context);
-    const prepareFor = async (chosen: RestoreOptions): Promise<PreparedRestore> => {
-      const members = await chooseMembers(chosen, opened, withInstances, context.signal);
-      const { draft, checked } = await draftNewRestore({ options: chosen, opened, members, minor, owner, leases }, withInstances, context);
-      return {
-        ...checked,
-        request: draft.request,
-        givenToken: draft.options.token,
-        rejectsOldTokens: makesBump(draft) && rejectsOldTokens(plannedBuildOf(draft), checked.known),
-        platform: draft.locations.platform,
-        clusterIds: draft.clusterIds,
-        replacement: members.replacement,
-        minor,
-        chosen: opened.chosen,
-        survivor: opened.survivor,
-        passedOver: opened.passedOver ?? [],
-        warnings: opened.warnings ?? [],
-        summary: opened.summary,
-        logins: opened.logins ?? opened.summary?.logins,
-        leases,
-        close: () => opened.source.close(),
-      };
+    const members = await chooseMembers(options, opened, withInstances, context.signal);
+    const { draft, checked } = await draftNewRestore({ options, opened, members, minor, owner, leases }, withInstances, context);
+    return {
+      ...checked,
+      request: draft.request,
+      givenToken: draft.options.token,
+      rejectsOldTokens: makesBump(draft) && rejectsOldTokens(plannedBuildOf(draft), checked.known),
+      platform: draft.locations.platform,
+      clusterIds: draft.clusterIds,
+      replacement: members.replacement,
+      minor,
+      chosen: opened.chosen,
+      survivor: opened.survivor,
+      passedOver: opened.passedOver ?? [],
+      warnings: opened.warnings ?? [],
+      summary: opened.summary,
+      logins: opened.logins ?? opened.summary?.logins,
+      leases,
+      close: () => opened.source.close(),
     };
-    return { ...(await prepareFor(options)), withMembers: (members) => prepareFor({ ...options, members }) };
   } catch (error) {
     await opened.source.close();
     throw error;

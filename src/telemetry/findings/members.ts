@@ -34,7 +34,7 @@ export const MEMBER_FINDINGS = {
     why: 'Without a majority of its members, etcd rejects writes.',
     ...actWithNote(
       'Start the stopped members.',
-      'If a majority of the members is permanently lost, run `etcd-warden recover` on a surviving host. Without kubeadm or systemd, follow `etcd-warden recover --plan`: docs/guides/recovery.md.',
+      'If a majority of the members is permanently lost, run `etcd-warden recover` on a surviving host. On RKE2 and k3s, follow `etcd-warden recover --plan`: docs/guides/recovery.md.',
     ),
     behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'soon', alert: 'active-daemon' },
   },

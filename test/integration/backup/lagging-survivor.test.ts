@@ -43,7 +43,7 @@ describe('a survivor that is behind the newest backup', () => {
     const plan = await runInProcess(['recover', '--plan', '--from', store, ...atSurvivor]);
     expect.soft(plan.json()).toMatchObject({
       newest: { sources: [{ kind: 'backup', name: newest, newest: true }, { kind: 'member' }] },
-      notes: expect.arrayContaining([expect.stringContaining(lagging)]),
+      warnings: expect.arrayContaining([expect.stringContaining(lagging)]),
     });
 
     const verify = await runInProcess(['verify', 'latest', '--from', store]);

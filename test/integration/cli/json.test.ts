@@ -164,7 +164,8 @@ describe('what --json prints', () => {
     await call('restore', ['restore', 'latest', ...target, ...from()], 0);
     // The other forms change the host, so test/nodes checks them.
     await call('recover', ['recover', '--platform', 'plain', ...from()], 14);
-    await call('recover --plan', ['recover', '--plan', ...target, ...from()], 0);
+    await call('recover --plan', ['recover', '--plan', ...from()], 0);
+    await call('recover --plan', ['recover', 'latest', '--plan', ...from()], 0);
     await call('restore --plan', ['restore', 'latest', '--plan', ...target, ...from()], 0);
     const inspectArgs = ['--from', join(directory, 'looks')];
     const [oldest] = (await call('list', ['list', ...inspectArgs], 0))['backups'] as [{ id: string }];

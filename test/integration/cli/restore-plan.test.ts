@@ -272,31 +272,32 @@ describe('restore --plan for a StatefulSet', () => {
 describe('recover --plan', () => {
   const where = (): string[] => ['--from', store, '--endpoints', NO_MEMBER, '--state-dir', directory];
   const recover = (...args: readonly string[]) => runInProcess(['recover', ...args, ...where()]);
-  const SHAPE = [
-    '--platform systemd --member m1 --data-dir /srv/data --wal-dir /srv/wal --owner 1:2 --attempt 3',
-    '--initial-cluster m1=http://127.0.0.1:2,m2=http://127.0.0.1:3 --etcd-version 3.7 --bump-revision 77',
-    '--only /a --without /a/b --defragmented --keep-leader-keys --builder native',
-  ].flatMap((flags) => flags.split(' '));
-  const commandsOf = ({ members }: Planned): string[] => members.map(({ restore }) => restore);
+  const DATA = '--etcd-version 3.7 --bump-revision 77 --only /a --without /a/b --defragmented --keep-leader-keys --builder native'.split(
+    ' ',
+  );
+  const SHAPE = [...'--platform systemd --data-dir /srv/data --wal-dir /srv/wal --owner 1:2'.split(' '), ...DATA];
+  const recoverOf = ({ steps }: Planned): readonly string[] =>
+    splitCommand(steps.find(({ name }) => name === 'recover')!.commands[0]!).words;
 
   test.each([[[]], [['--latest']], [['--at', '2026-11-20T08:30Z']], [['20261120T09', '--accept-suspect']]])(
-    'with the source %j, gives its flags to the same commands as `restore --plan`',
+    'with the source %j, gives its flags to `recover`, and a named source by its ID',
     async (source) => {
-      const expected = await call(...(source.length === 0 ? ['--latest'] : source), '--plan', ...SHAPE, ...where(), '--json');
       const planned = await recover(...source, '--plan', ...SHAPE, '--lost', 'm2', '--yes', '--timeout', '1s', '--dry-run', '--json');
       expect(planned.code, planned.stdout).toBe(0);
-      expect(commandsOf(planned.json<Planned>())).toEqual(commandsOf(expected.json()));
-      expect(commandsOf(expected.json())[0]).toContain('--bump-revision 77');
+      const words = recoverOf(planned.json<Planned>());
+      expect(words).toEqual(expect.arrayContaining([...SHAPE, '--lost', 'm2']));
+      expect(words).not.toContain('--yes');
+      expect(words.includes(planned.json<Planned>().source.name)).toBe(source.length > 0);
     },
   );
 
-  test('is named by a plan of a backup, with the same members and flags', async () => {
-    const named = await call('--latest', '--plan', ...SHAPE, ...where(), '--json');
+  test('is named by a plan of a backup, with the flags that `recover` has', async () => {
+    const members = ['--initial-cluster', 'm1=http://127.0.0.1:2,m2=http://127.0.0.1:3', '--attempt', '3'];
+    const named = await call('--latest', '--plan', ...SHAPE, ...members, ...where(), '--json');
     const [, ...args] = splitCommand(JSON.parse(named.text).keepCommand).words;
     expect(args.slice(0, 2)).toEqual(['recover', '--plan']);
-    expect(commandsOf((await runInProcess([...args, '--state-dir', directory, '--json'])).json<Planned>())).toEqual(
-      commandsOf(named.json()),
-    );
+    const runbook = await runInProcess([...args, '--state-dir', directory, '--json']);
+    expect(recoverOf(runbook.json<Planned>())).toEqual(expect.arrayContaining(SHAPE));
   });
 
   test('sends the operator to a survivor on another host, whose disk a named source gives up', async () => {
@@ -304,9 +305,9 @@ describe('recover --plan', () => {
     const survivor = ['--survivor', `name=m2,host=b,place=/data,clusterId=${clusterId},term=9,index=900,revision=800`];
     const flags = ['--plan', '--data-dir', join(directory, 'none'), '--no-bump', ...survivor];
     const { stdout } = await recover(...flags, '--accept-missing-writes');
-    expect(stdout).toContain('    etcd-warden recover --data-dir /data --plan --no-bump --accept-missing-writes\n');
+    expect(stdout).toContain('    etcd-warden recover --data-dir /data --no-bump --accept-missing-writes\n');
     const named = (await recover('--latest', ...flags)).stdout.replaceAll(/\s+/g, ' ');
-    expect(named).toMatch(/^lost at least the writes after revision \d+ in the disk of m2 \(b: \/data\), up to revision 800/);
+    expect(named).toMatch(/ lost at least the writes after revision \d+ in the disk of m2 \(b: \/data\), up to revision 800/);
     expect(named).toContain(survivor.join(' '));
     expect(await call('--latest', ...flags, ...where())).toMatchObject({ code: 2, errLines: expect.stringContaining('recover --plan') });
   });
@@ -321,7 +322,8 @@ describe('recover --plan', () => {
   test('says which flags it cannot follow', async () => {
     expect((await recover('--plan', ...SHAPE, '--new-ca')).stderr).toContain('--new-ca has no effect with --plan');
     expect(await recover('--plan', '--undo')).toMatchObject({ code: 2, stderr: expect.stringContaining('--dry-run') });
-    expect(await recover('--attempt', '2')).toMatchObject({ code: 2, stderr: expect.stringContaining('--attempt also needs --plan') });
+    const forOtherMembers = await recover('--plan', '--initial-cluster', 'm1=http://127.0.0.1:2');
+    expect(forOtherMembers).toMatchObject({ code: 2, stderr: expect.stringContaining('restore SOURCE --plan') });
   });
 
   test('reads a StatefulSet through kubectl, and only reads', async () => {

@@ -115,6 +115,6 @@ describe('a replacement', () => {
     const { code, stdout } = await runWarden([...replaceArgs(), '--yes'], { env: { PATH: process.env['PATH']! } });
     expect(code, stdout).toBe(14);
     expect(stdout).toMatch(/refused \(no-quorum\)/);
-    expect(stdout).toContain('etcd-warden recover --plan --cluster main');
+    expect(stdout).toContain('etcd-warden recover --cluster main');
   });
 });

@@ -259,19 +259,22 @@ describe('a plan checks the disk first', () => {
       newest: { sources: { kind: string; usable: boolean; doubts: string[] }[] };
     };
     const { steps = [], newest } = result.json<Partial<Plan>>();
-    return { result, newest, save: steps.find(({ name }) => name === 'save')?.commands.join() };
+    return { result, newest, recover: steps.find(({ name }) => name === 'recover')?.commands.join() };
   };
 
   test('and builds on the backup if a leaf or the whole database is damaged', async () => {
     for (const crash of [zeroPages(intact, oldLeaf), zeroPages(intact, 0, 1)])
-      expect((await plan(crash, '--from', store)).save).toMatch(/ export .* --onto \S+ --from /);
+      expect((await plan(crash, '--from', store)).result.json()).toMatchObject({
+        newest: { sources: [{ kind: 'disk', newest: true }, { kind: 'backup' }] },
+        reconstruction: { backup: expect.any(String) },
+      });
   });
 
   test('and salvages only if it is told to', async () => {
     const crash = zeroPages(intact, oldLeaf);
     const { result } = await plan(crash);
     expect([result.code === 0, result.stdout]).toEqual([false, expect.stringContaining('--salvage')]);
-    expect((await plan(crash, '--salvage')).save).toContain('--salvage');
+    expect((await plan(crash, '--salvage')).recover).toContain('--salvage');
   });
 });
 

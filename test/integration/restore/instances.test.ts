@@ -59,13 +59,13 @@ const SCRIPT = `
 
   put /registry/configmaps/a/later x --endpoints https://127.0.0.1:2379 $tls
   kill $cp1; wait $cp1 || true
-  run stopped recover --plan --json --from ./kubernetes
+  run runbook recover --plan --json --from ./kubernetes
+  run stopped restore --latest --plan --json --from ./kubernetes
   run beside restore --latest --plan --json --from ./kubernetes --data-dir /var/lib/other
 
   for pod in etcd kube-apiserver; do cp /etc/kubernetes/manifests/$pod.yaml /etc/kubernetes/manifests/$pod.yaml.bak; done
   run copied restore --latest --plan --json --from ./kubernetes
-  run copied-newest recover --plan --json --from ./kubernetes
-  run copied-join recover --plan --json --join 127.0.0.2 --member cp1
+  run copied-newest restore --from-data-dir /var/lib/moved --plan --json
   rm /etc/kubernetes/manifests/*.bak
 
   kill $gw; wait $gw || true
@@ -162,7 +162,6 @@ describe.runIf(canMount)('on a control plane node', () => {
   test.each([
     ['copied', ['kube-apiserver', 'etcd']],
     ['copied-newest', ['kube-apiserver', 'etcd']],
-    ['copied-join', ['etcd']],
   ])('the plan %s moves the copies of manifests away before it stops a pod', (name, pods) => {
     const moves = planOf(name)
       .steps.filter((step) => step.name !== 'prepare-hosts')
@@ -172,10 +171,15 @@ describe.runIf(canMount)('on a control plane node', () => {
     );
   });
 
-  test('the plan for a stopped pod reads and restores its hostPath, and keeps the path in the container', () => {
-    const { platform, members, newest } = planOf('stopped');
-    expect(platform.name).toBe('kubeadm');
+  test('the runbook for a stopped pod reads its hostPath, and its command needs no directory', () => {
+    const { newest, steps } = planOf('runbook');
     expect(newest?.why).toContain('the disk of cp1 (/var/lib/moved)');
+    expect(steps[0]!.commands).toEqual([expect.stringMatching(/^etcd-warden recover --from \S+$/)]);
+  });
+
+  test('the plan for a stopped pod restores its hostPath, and keeps the path in the container', () => {
+    const { platform, members } = planOf('stopped');
+    expect(platform.name).toBe('kubeadm');
     expect(members[0]!.restore).toContain('--data-dir /var/lib/moved ');
     expect(members[0]!.flags).toContain('--data-dir=/var/lib/etcd');
   });

@@ -12,6 +12,7 @@ import type { PrintedPlan } from '../../support/restore/follow-plan.ts';
 import { run, until } from '../../support/processes.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
+import { screenOf } from '../../support/screens.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 let directory: string;
@@ -53,7 +54,7 @@ async function planOf(...args: readonly string[]): Promise<Planned> {
 }
 
 const argsOf = (line: string): readonly string[] => splitCommand(line).words.slice(1);
-const stepNamesOf = ({ steps }: Planned): string[] => steps.map(({ name }) => name);
+const recoverOf = ({ steps }: Planned): string => steps.find(({ name }) => name === 'recover')!.commands.join();
 
 describe('recover --plan', () => {
   test('uses the data of a survivor that still reports a leader', async () => {
@@ -67,6 +68,10 @@ describe('recover --plan', () => {
     expect(newest.newest.sources[0]).toMatchObject({ kind: 'member', name: survivor.name, revision });
     expect(named.loss.givenUp).toContainEqual(expect.objectContaining({ certainty: 'lost', kind: 'member', until: revision }));
     expect(named.keepCommand).toMatch(/^etcd-warden recover --plan /);
+    expect(newest.steps.map(({ name }) => name)).toEqual(['stop-others', 'recover', 'restart-caches', 'join', 'join']);
+    expect(recoverOf(newest)).toContain(`--member ${survivor.name} --data-dir ${survivor.dataDir}`);
+    const { text } = await screenOf(['recover', '--plan', ...flags]);
+    expect(text.trimEnd().split('\n').length, text).toBeLessThanOrEqual(40);
   });
 
   test('warns of a survivor on another host that the endpoints do not name', async () => {
@@ -118,7 +123,6 @@ test('with etcd stopped, a plan of the latest backup starts with the writes that
   for (const name of ['restore', 'recover']) {
     const plan = await planOf(name, '--latest', '--plan', ...flags);
     expect(plan.source.kind).toBe('backup');
-    expect(stepNamesOf(plan)).not.toContain('save');
     expect(plan.loss.givenUp).toContainEqual(expect.objectContaining({ certainty: 'lost', name: member.dataDir, until: revision }));
   }
 
@@ -126,30 +130,19 @@ test('with etcd stopped, a plan of the latest backup starts with the writes that
   expect(stdout).toMatch(/^lost .*\n +the writes of revision/);
   const kept = await planOf(...argsOf(/^ +(etcd-warden .*)$/m.exec(stdout)![1]!));
   expect(kept.newest.sources[0]).toMatchObject({ kind: 'disk', revision });
-  expect(stepNamesOf(kept)).toContain('save');
-  expect(kept.members[0]!.restore).toMatch(/ --without \/cache\/ .*--no-bump| --no-bump .*--without \/cache\//);
+  expect(recoverOf(kept)).toMatch(/ --without \/cache\/ .*--no-bump| --no-bump .*--without \/cache\//);
 
   // Only a plan without a source may do without the stores.
   rmSync(join(directory, 'store'), { recursive: true });
   expect((await runInProcess(['restore', '--latest', '--plan', ...flags])).code).toBe(1);
   const alone = await planOf('recover', '--plan', '--accept-missing-writes', '--etcd', program('etcd', '3.6'), ...flags);
   expect(alone.warnings[0]).toContain('made without the stores');
-  expect(alone.steps.find(({ name }) => name === 'save')!.commands[0]).toContain(
-    `--accept-missing-writes --etcd ${program('etcd', '3.6')}`,
-  );
+  expect(recoverOf(alone)).toContain(`--accept-missing-writes --etcd ${program('etcd', '3.6')}`);
 });
 
-test('a refused --join says to add --plan, whose steps add this host to the recovered cluster', async () => {
-  await using old = await startCluster({ minor: '3.6' });
-  const { name, dataDir, peer } = old.members[0]!;
-  const args = ['recover', '--join', 'http://127.0.0.1:1', '--platform', 'plain', '--data-dir', dataDir];
-  expect((await runInProcess([...args, '--json'])).json()).toMatchObject({
-    error: { code: 'refused', hint: 'for the manual steps, add --plan to the same command' },
-  });
-  const { steps } = await planOf(...args, '--plan');
-  expect(steps.at(-1)!.commands).toEqual([
-    `etcd-warden member replace ${name} --peer-urls ${peer} --data-dir ${dataDir} --endpoints http://127.0.0.1:1`,
-  ]);
+test('the plan of a join is the same command without --plan', async () => {
+  const args = ['recover', '--join', 'http://127.0.0.1:1', '--data-dir', directory, '--platform', 'plain'];
+  expect((await planOf(...args, '--plan')).steps.map(({ commands }) => commands)).toEqual([[`etcd-warden ${args.join(' ')}`]]);
 });
 
 test('`status` takes a backup without quorum for lost writes only if older data was restored, also after a compaction', async () => {

@@ -16,7 +16,7 @@ import { type EtcdMinor, isEveryVariantTested, minorsUnderTest, program } from '
 import { type CliResult, runInProcess } from '../../support/run-in-process.ts';
 import { writeCertificates } from '../../support/network/certificates.ts';
 import { type Cluster, type ClusterOptions, startCluster } from '../../support/etcd/cluster.ts';
-import { follow, planFor, type PrintedPlan, shellWith } from '../../support/restore/follow-plan.ts';
+import { follow, planOfSurvivor, runbookFor, type PrintedPlan, shellWith } from '../../support/restore/follow-plan.ts';
 import type { Member } from '../../support/etcd/member.ts';
 import { missingWrites, type RecordedWrite, startRecordingWriter } from '../../support/etcd/recording-writer.ts';
 import { until } from '../../support/processes.ts';
@@ -145,17 +145,15 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
     await Promise.all(lost.map((member) => member.kill('SIGKILL')));
     for (const { dataDir } of lost) rmSync(dataDir, { recursive: true });
     await writer.stop();
-    const plan = await planFor(cluster, shell, `${flags} --no-bump`);
-    expect(plan.newest.why).toMatch(/^the data of the running member m1 is .* backup /);
-    expect(plan.steps.slice(0, 5).map(({ name }) => name)).toEqual(['stop-others', 'safety-copy', 'stop-clients', 'stop-etcd', 'save']);
-    expect(plan.members.map(({ name }) => name)).toEqual(['m1']);
+    const runbook = await runbookFor(cluster, shell, flags);
+    expect(runbook.newest.why).toMatch(/^the data of the running member m1 is .* backup /);
+    expect(runbook.steps.filter(({ name }) => name === 'join').map(({ member }) => member)).toEqual(['m2', 'm3']);
+    const plan = await planOfSurvivor(cluster, shell, runbook, `${flags} --no-bump --initial-cluster m1=${m1!.peer}`);
+    expect(plan.steps.slice(0, 5).map(({ name }) => name)).toEqual(['safety-copy', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
     await using restored = await follow(plan, shell, { stop: () => m1!.stop(), tls });
-    const joins = plan.steps.filter(({ name }) => name === 'join');
-    expect(joins.map(({ member }) => member)).toEqual(['m2', 'm3']);
-    expect(await shell.paste(`${joins[0]!.commands[0]} --dry-run`)).toContain('add m2 again');
     // The survivor only has the writes that were replicated to it before the other members were lost.
     const missing = await missingWrites(restored.rpc, writer.writes);
-    const newest = BigInt(plan.newest.sources[0]!.revision);
+    const newest = BigInt(runbook.newest.sources[0]!.revision);
     expect(missing.filter(({ revision }) => revision <= newest)).toEqual([]);
   });
 
@@ -190,8 +188,8 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
       ['changes', id],
       ['backup', id],
     ]);
-    expect(plan.members[0]!.restore).toContain(`restore ${id} --from ${store}`);
-    expect(plan.members[0]!.restore).toContain(`--revision ${last}`);
+    expect(plan.newest.sources[0]!.revision).toBe(String(last));
+    expect(plan.steps.find(({ name }) => name === 'recover')!.commands[0]).toContain(`--from ${store}`);
   });
 
   test('with authentication enabled', () => expectAllWrites({ minor: MINOR, auth: true }));

@@ -1,12 +1,12 @@
 // @programs etcd
 /** All members are killed under load, and one disk is lost. The data on the newest surviving disk must be recovered. */
 import { readdirSync, rmSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
-import { follow, planFor, shellWith } from '../../support/restore/follow-plan.ts';
+import { follow, planOfSurvivor, runbookFor, shellWith } from '../../support/restore/follow-plan.ts';
 import { missingWrites, startRecordingWriter } from '../../support/etcd/recording-writer.ts';
 import { until } from '../../support/processes.ts';
 import { seeded } from '../../support/random.ts';
@@ -38,18 +38,12 @@ test.each(minorsUnderTest())('the printed plan recovers every acknowledged write
   const survivors = cluster.members.filter((member) => member !== lost);
   const before = survivors.map(({ dataDir }) => readFileStats(dataDir));
 
+  const runbook = await runbookFor(cluster, shell);
+  expect(runbook.newest.why).toMatch(/^the disk of m\d .* the backup /);
+  expect(runbook.newest.sources.map(({ kind }) => kind)).toEqual(['disk', 'disk', 'backup']);
+  expect(runbook.steps.find(({ name }) => name === 'recover')!.member).toBe(runbook.newest.sources[0]!.name);
   // Each write is read back at its own revision, which a bump would compact.
-  const plan = await planFor(cluster, shell, '--no-bump');
-  expect(plan.newest.why).toMatch(/^the disk of m\d .* the backup /);
-  expect(plan.newest.sources.map(({ kind }) => kind)).toEqual(['disk', 'disk', 'backup']);
-  // Where `recover` cannot act, its refusal has the same plans.
-  const where = `--platform plain --from ${shell.store} --endpoints ${cluster.endpoints.join(',')} --data-dir '${dirname(lost.dataDir)}/{member}'`;
-  const stepsFor = async (source: string): Promise<string[]> =>
-    JSON.parse(await shell.paste(`etcd-warden recover ${source} --json ${where} || true`)).restorePlan.steps.map(
-      ({ name }: { name: string }) => name,
-    );
-  expect(await stepsFor('')).toContain('save');
-  expect(await stepsFor('--latest')).not.toContain('save');
+  const plan = await planOfSurvivor(cluster, shell, runbook, '--no-bump');
   await shell.paste(plan.steps.find(({ name }) => name === 'save')!.commands.join('\n'));
   expect(survivors.map(({ dataDir }) => readFileStats(dataDir))).toEqual(before);
 

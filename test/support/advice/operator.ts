@@ -65,21 +65,33 @@ const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefine
       await cluster.etcdctl(['del', '--prefix', '/quota/']);
     },
   ],
-  [/^only if a majority of the members is permanently lost/, 'restore', followPlan],
-  [/^if this cluster was rolled back or emptied/, 'restore', followPlan],
+  [/^only if the members cannot be started: recover/, 'restore', recoverManually],
+  [/^if this cluster was rolled back or emptied/, 'restore', goBackManually],
   [/certificate|\.crt\b/, 'renew-certificate', async (world) => world.certify()],
   // The step that offers to remove a learner also mentions a voter, but is not about endpoints.
   [/endpoint|(?<!should not become a )\bvoters?\b/, 'correct-endpoints', async (world) => world.configure({})],
 ];
 
-function followPlan(world: World, { commands: [planner = ''] }: PrintedStep): Promise<void> {
-  return restoreByPlan(world, planner, async (member, line) => {
+// `recover` would change this machine, so only test/nodes runs it. Here the operator takes the manual way to the same data.
+
+const RECOVER = 'etcd-warden recover';
+
+function goBackManually(world: World, { commands: [line = ''] }: PrintedStep): Promise<void> {
+  return restoreByPlan(world, `${line.replace(RECOVER, 'etcd-warden restore')} --plan`);
+}
+
+async function recoverManually(world: World, { commands: [line = ''] }: PrintedStep): Promise<void> {
+  const flags = line.slice(RECOVER.length);
+  const { name, peer, dataDir, endpoint } = world.cluster.members.find((member) => !world.lost.has(member))!;
+  await restoreByPlan(world, `etcd-warden restore --from-data-dir ${dataDir} --initial-cluster ${name}=${peer} --plan ${flags}`);
+  for (const member of world.lost) {
     await powerOn(world, member);
+    const join = `etcd-warden member replace ${member.name} --peer-urls ${member.peer} --data-dir ${member.dataDir} --endpoints ${endpoint} --yes`;
     const operator = replacementOperator(world);
-    const { code, stdout, stderr } = await world.shell(`${line} --yes`, member, operator.see);
+    const { code, stdout, stderr } = await world.shell(join, member, operator.see);
     await operator.done();
-    if (code !== 0) throw new Error(`${line} failed: ${stdout}${stderr}`);
-  });
+    if (code !== 0) throw new Error(`${join} failed: ${stdout}${stderr}`);
+  }
 }
 
 /** A host stays off until a step has to be done on it. */
@@ -98,7 +110,7 @@ export function needsOperator({ decision, commands }: PrintedStep): boolean {
 
 /** Performs the step manually, if an operator can. */
 export async function decide(world: World, step: PrintedStep): Promise<Decision> {
-  const isLost = world.lost.size > 1 && step.title.includes('majority of the members is permanently lost');
+  const isLost = world.lost.size > 1 && step.title.startsWith('only if the members cannot be started');
   if (NOT_APPLICABLE.test(step.title) && !isLost) return { kind: 'not-now' };
   // The operator has taken the first alternative, and gone back to a backup.
   const hasLostAllData = world.harmed.size === world.cluster.members.length;

@@ -1,4 +1,4 @@
-/** Executes the plan that `recover --plan` prints, as an operator would in a shell. */
+/** Executes the plan that `restore --plan` prints, as an operator would in a shell. */
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type EtcdMinor, program } from '../../../tools/programs.ts';
@@ -42,10 +42,19 @@ export interface PrintedPlan extends Pick<PlanJson, 'steps' | 'members' | 'sourc
 }
 
 /** @param flags the flags needed to reach the members */
-export async function planFor(cluster: Cluster, { paste, store }: Shell, flags = ''): Promise<PrintedPlan> {
+export async function runbookFor(cluster: Cluster, { paste, store }: Shell, flags = ''): Promise<PrintedPlan> {
   const data = join(dirname(cluster.members[0]!.dataDir), '{member}');
   const args = `--plan --json --platform plain --from ${store} --endpoints ${cluster.endpoints.join(',')} --data-dir '${data}'`;
   return JSON.parse(await paste(`etcd-warden recover ${args} ${flags}`)) as PrintedPlan;
+}
+
+/** Plans the restore of the data that the runbook has found, for hosts on which `recover` is not run. */
+export async function planOfSurvivor(cluster: Cluster, { paste, store }: Shell, { newest }: PrintedPlan, flags = ''): Promise<PrintedPlan> {
+  const { dataDir } = cluster.members.find(({ name }) => name === newest.sources[0]!.name)!;
+  const where = `--from ${store} --endpoints ${cluster.endpoints.join(',')} --data-dir '${join(dirname(dataDir), '{member}')}'`;
+  return JSON.parse(
+    await paste(`etcd-warden restore --from-data-dir ${dataDir} --plan --json --platform plain ${where} ${flags}`),
+  ) as PrintedPlan;
 }
 
 export interface FollowedPlan extends AsyncDisposable {

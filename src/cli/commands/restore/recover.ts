@@ -1,12 +1,12 @@
 import { defineCommand } from '../../command.ts';
 import { RECOVER_FLAGS } from '../../recover/flags.ts';
 
-/** A plan restores all members, and builds no control plane and no helper pod. */
+/** A plan builds no control plane and no helper pod. */
 const NOT_FOR_PLAN = ['degraded', 'new-ca', 'node-name', 'apiserver-advertise-address', 'cri-socket', 'base-image'];
 
 export const definition = defineCommand({
   description:
-    "Brings a cluster back after a disaster. Run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. It stops and starts etcd under kubeadm, systemd and Docker. Elsewhere it asks you to, which needs a terminal or --timeout. For etcd in pods, run it with --statefulset on any host with kubectl. Without a configuration file, name the store with --from. docs/guides/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With --latest, --at, --revision or a SOURCE, it always goes back to that data. SOURCE is a backup ID, `latest`, a time or a snapshot file.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.\nWith --plan, it changes nothing, and prints the manual steps for the same data. That works on every platform.",
+    "Brings a cluster back after a disaster. Run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. It stops and starts etcd under kubeadm, systemd and Docker. Elsewhere it asks you to, which needs a terminal or --timeout. For etcd in pods, run it with --statefulset on any host with kubectl. Without a configuration file, name the store with --from. docs/guides/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With --latest, --at, --revision or a SOURCE, it always goes back to that data. SOURCE is a backup ID, `latest`, a time or a snapshot file.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.\nWith --plan, it changes nothing, and prints a runbook with the command for each host, also on a host without etcd. On RKE2 and k3s, and for a StatefulSet, it prints every step.",
   exitCodes: {
     0: 'the cluster works, or nothing is broken; with --plan: the plan was printed',
     1: 'an error; correct its cause, and run the same command again',
@@ -25,7 +25,7 @@ export const definition = defineCommand({
     ['etcd-warden recover --at 2026-11-22T10:00Z', 'point-in-time recovery of a running cluster'],
     ['etcd-warden recover --join 10.0.0.1', 'on each other host: join the recovered cluster'],
     ['etcd-warden recover --statefulset apisix/etcd', 'etcd in pods: replace a broken member, or recover from the newest PVC or backup'],
-    ['etcd-warden recover --plan', 'on any platform: print the manual steps that recover the newest data'],
+    ['etcd-warden recover --plan', 'on any host: print the command for each member host'],
     ['etcd-warden recover --undo', 'put the old data and settings of this host back'],
   ],
   mainFlags: ['dry-run', 'lost', 'join', 'statefulset', 'plan', 'undo', 'from'],
