@@ -177,6 +177,6 @@ test('`status` takes a backup without quorum for lost writes only if older data 
     expect(status).toMatchObject({ code: 1, stdout: expect.stringContaining('do not belong to this cluster') });
     return status.stdout;
   };
-  expect(await statusAfter(newest)).not.toContain('THE STORES HAVE WRITES');
-  expect(await statusAfter(older)).toContain('THE STORES HAVE WRITES');
+  expect(await statusAfter(newest)).not.toContain('the stores have writes');
+  expect(await statusAfter(older)).toContain('the stores have writes');
 });
