@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { VolumeReport } from '../platform/sidecar.ts';
-import { type Evidence, weighEvidence } from './sidecar.ts';
+import { type Evidence, weighEvidence } from './sidecar-evidence.ts';
 
 const PODS = ['etcd-0', 'etcd-1', 'etcd-2'];
 const empty = (ordinal: number, part: Partial<VolumeReport> = {}): VolumeReport => ({

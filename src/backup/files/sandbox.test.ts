@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseMounts } from '../../util/mounts.ts';
-import { accessAdviceOf, mayBeLink, movedMountsOf, staleMountsOf } from './read.ts';
+import { accessAdviceOf, mayBeLink, movedMountsOf, staleMountsOf } from './sandbox.ts';
 
 test.each([
   ['/srv/pki', 'ENOENT', 'pod', /\/srv\/pki of the node.*controlPlane\.backupFiles.*volumeMounts/],

@@ -36,7 +36,8 @@ import { retentionVerdictsOn } from '../cleanup/verdicts.ts';
 import { pendingCopiesFor, type SkippedPlainData, skippedPlainDataOf } from '../transfer/missing.ts';
 import { type KeptKeys, reviewKeptKeys } from './kept-keys.ts';
 import { ambiguityLimitsOf, type BackupLimit, limitsOf } from './limits.ts';
-import { breakBefore, type ChangeLogBreak, newestChangeOf, type StoreLoss } from './losses.ts';
+import { breakBefore, type ChangeLogBreak, newestChangeOf } from './change-log-break.ts';
+import type { StoreLoss } from './losses.ts';
 import { timelineOf } from './timeline.ts';
 
 /** Times are in ms since the epoch. */
@@ -360,9 +361,10 @@ function inventoryBackupOf({ id, timeMs, manifest, suspect, copies }: Backup): I
   };
 }
 
-// Finds since when a store has received none of the backups that were meant for it. Pure.
-
-/** Each time is that of the last backup that may have reached the store, or else of the first that did not. */
+/**
+ * Since when a store has received none of the backups that were meant for it. Each time is that of the last backup that may
+ * have reached the store, or else of the first that did not.
+ */
 interface Rejections {
   /** The hosts that took the backups have recorded the failures. This holds even if this host cannot list the store. */
   readonly recordedSinceMs?: number | undefined;

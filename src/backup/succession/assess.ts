@@ -1,9 +1,8 @@
 /**
- * Finds out whether a predecessor or successor runs beside a cluster, and which one is real if no recovery relates them. The
- * successor knows the addresses of the old members from its record. Old members find the record in the stores, or at the
- * address of their former peer. A cluster that never took part in a recovery costs one read.
+ * Finds out whether a predecessor or successor runs beside a cluster. The successor knows the addresses of the old members
+ * from its record. Old members find the record in the stores, or at the address of their former peer. A cluster that never
+ * took part in a recovery costs one read.
  */
-import { chosenClusterIds } from '../../catalog/generations/chosen-clusters.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { accessThrough, withoutLogin } from '../../etcd/client/access.ts';
@@ -21,6 +20,7 @@ import { lacksRunningVoters, probeKeptQuorum, probeSlowMembers } from './contest
 import { expectedVoters, type KeyOptions, readAcceptedSize, readSuccession, recordsConcerning, writeSuccessions } from './in-etcd.ts';
 import { dialable, type MemberResponse, probeAddresses } from './member-responses.ts';
 import type { Dispute, Party, RivalVoter, Side, SuccessionState } from './verdict.ts';
+import { disputeOf } from './dispute.ts';
 
 export interface AssessOptions {
   readonly keyPrefix: string;
@@ -282,33 +282,4 @@ export function partyOf(clusterId: string, responders: readonly Responder[], lis
     // Each revision needs a raft entry, and a restore starts the raft log again.
     isRestored: statuses.some(({ revision, raftIndex }) => revision > entriesUpTo(raftIndex)),
   };
-}
-
-// Decides which of two clusters is the real one if no recovery relates them. Neither a quorum nor a majority of the
-// endpoints shows that: hosts that lost their data form a new cluster that has both. Pure.
-
-/**
- * @param acceptedIds the clusters that the stores have accepted, oldest first
- * @returns undefined if the selected cluster is the real one
- */
-export function disputeOf(found: Omit<Dispute, 'evidence'>, acceptedIds: readonly string[]): Dispute | undefined {
-  const { selected, rival, rivalVoters } = found;
-  const hasLostHosts = rivalVoters.some(({ state }) => state === 'taken');
-  const lastAccepted = acceptedIds.findLast((id) => id === selected.clusterId || id === rival.clusterId);
-  if (!hasLostHosts && lastAccepted !== rival.clusterId) return undefined;
-
-  // A manual restore leaves no record, and may go back to a lower revision on purpose.
-  const mayBeEmptied = hasLostHosts && !selected.isRestored;
-  if (lastAccepted === rival.clusterId) return { ...found, evidence: mayBeEmptied ? 'stores' : undefined };
-
-  const seemsEmptied = mayBeEmptied && isBehind(selected, rival);
-  if (lastAccepted === undefined) return { ...found, evidence: seemsEmptied ? 'revision' : undefined };
-
-  const isChosen = chosenClusterIds(acceptedIds).includes(selected.clusterId);
-  return seemsEmptied && !isChosen ? { ...found, evidence: undefined } : undefined;
-}
-
-function isBehind(party: Party, other: Party): boolean {
-  if (party.revision === undefined || other.revision === undefined) return false;
-  return BigInt(party.revision) < BigInt(other.revision);
 }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { MemberStatus } from '../../etcd/types.ts';
-import { disputeOf, partyOf } from './assess.ts';
+import { partyOf } from './assess.ts';
+import { disputeOf } from './dispute.ts';
 import type { Party, RivalVoter } from './verdict.ts';
 
 const OLD: Party = { clusterId: 'old', members: [], revision: '100', isRestored: false };

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { storeIdsOf } from '../../config/store-locations.ts';
 import type { Config } from '../../config/types.ts';
-import { type DaemonFacts, mayEnd } from './endings.ts';
+import { type DaemonFacts, mayEnd } from './ownership.ts';
 
 const ACTIVE: DaemonFacts = {
   config: { clusters: {}, stores: {} },

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { inventoryResult } from '../../../../test/support/daemon-fakes.ts';
 import type { ErrorCode } from '../../../errors.ts';
-import { inventoryIntervalMsOf, taskIntervalMsOf } from './tasks.ts';
+import { inventoryIntervalMsOf, taskIntervalMsOf } from './intervals.ts';
 import { NOTHING_STORED, withInventory } from './stored-backups.ts';
 
 const MINUTE = 60_000;
