@@ -22,9 +22,9 @@ import {
   TOMBSTONE,
   writeVarint,
 } from './format.ts';
-import { type PageScanOptions, type PagesInTree, scanInline, scanPages } from './pages.ts';
+import { type PageScanOptions, scanInline, scanPages } from './pages.ts';
 import type { RecordFields } from './record-fields.ts';
-import { ITEM_KEY, itemPage, REVISION_BYTES } from './sort-run.ts';
+import { copyBytes, ITEM_KEY, itemPage, type PagesInTree, readU32, REVISION_BYTES } from './sort-run.ts';
 
 export interface BuildOptions {
   readonly subject: IndexSubject;
@@ -98,7 +98,7 @@ async function addCollected(
   for await (const items of records.chunks()) {
     signal.throwIfAborted();
     onProgress?.(Math.floor((added / records.bytes) * subject.plainBytes));
-    await sort.addItems(items);
+    await sort.addItems(items, records.tree);
     added += items.length;
   }
   return { tree: records.tree, pageSize: records.tree.pageSize };
@@ -156,7 +156,7 @@ class IndexWriter {
 
   /** @throws WardenError `history-broken` for revisions that etcd cannot have written, and `refused` for one above 2^53 */
   add(item: Buffer, at: number): void | Promise<void> {
-    const keyLength = item.readUInt32LE(at + 4);
+    const keyLength = readU32(item, at + 4);
     const keyAt = at + ITEM_KEY;
     const shared = this.#sharedWith(item, keyAt, keyLength);
     const sameKey = shared === keyLength && this.#previousLength === keyLength;
@@ -172,7 +172,7 @@ class IndexWriter {
     else this.#writeKey(item, keyAt, keyLength, shared);
     if (!sameKey) this.#keys += 1;
     this.#writeRevision(item, keyAt, keyLength);
-    this.#setPrevious(item, keyAt, keyLength);
+    this.#setPrevious(item, keyAt, keyLength, shared);
     return full;
   }
 
@@ -190,23 +190,23 @@ class IndexWriter {
   #writeKey(item: Buffer, keyAt: number, keyLength: number, shared: number): void {
     let at = writeVarint(this.#block, this.#used, shared);
     at = writeVarint(this.#block, at, keyLength - shared);
-    this.#used = at + item.copy(this.#block, at, keyAt + shared, keyAt + keyLength);
+    this.#used = copyBytes(item, keyAt + shared, keyAt + keyLength, this.#block, at);
   }
 
   #writeRevision(item: Buffer, keyAt: number, keyLength: number): void {
     const block = this.#block;
     let from = keyAt + keyLength;
-    const main = item.readUInt32BE(from) * 2 ** 32 + item.readUInt32BE(from + 4);
-    const sub = item.readUInt32BE(from + 8) * 2 ** 32 + item.readUInt32BE(from + 12);
+    const main = readU64BE(item, from);
+    const sub = readU64BE(item, from + 8);
     // The sub revision counts the changes within one transaction.
     if (sub > Number.MAX_SAFE_INTEGER) throw historyBroken('a transaction has an impossible number of changes');
     if (main > Number.MAX_SAFE_INTEGER)
       throw new WardenError('refused', 'the database has a revision above 2^53, which a key index cannot store');
     from += REVISION_BYTES;
     const flags = item[from]! | (sub === 0 ? 0 : HAS_SUB);
-    const offset = item.readUInt32LE(from + 1) * this.#pageSize + item.readUInt32LE(from + 5);
-    const recordBytes = item.readUInt32LE(from + 9);
-    const valueBytes = item.readUInt32LE(from + 13);
+    const offset = readU32(item, from + 1) * this.#pageSize + readU32(item, from + 5);
+    const recordBytes = readU32(item, from + 9);
+    const valueBytes = readU32(item, from + 13);
     from += 17;
     this.#flagsAt = this.#used;
     block[this.#used] = flags;
@@ -217,7 +217,7 @@ class IndexWriter {
       at = writeVarint(block, at, item.readDoubleLE(from + 8));
       from += 16;
     }
-    if ((flags & HAS_LEASE) !== 0) at += item.copy(block, at, from, from + 8);
+    if ((flags & HAS_LEASE) !== 0) at = copyBytes(item, from, from + 8, block, at);
     if ((flags & TOMBSTONE) === 0) at = writeVarint(block, at, valueBytes);
     at = writeVarint(block, at, recordBytes - keyLength - valueBytes);
     this.#used = writeVarint(block, at, offset);
@@ -260,12 +260,13 @@ class IndexWriter {
 
   #isLater(item: Buffer, revisionAt: number): boolean {
     const at = this.#previousLength;
-    return item.compare(this.#previous, at, at + REVISION_BYTES, revisionAt, revisionAt + REVISION_BYTES) > 0;
+    return compareBytes(item, revisionAt, revisionAt + REVISION_BYTES, this.#previous, at, at + REVISION_BYTES) > 0;
   }
 
-  #setPrevious(item: Buffer, keyAt: number, keyLength: number): void {
-    if (keyLength + REVISION_BYTES > this.#previous.length) this.#previous = Buffer.allocUnsafeSlow(2 * (keyLength + REVISION_BYTES));
-    item.copy(this.#previous, 0, keyAt, keyAt + keyLength + REVISION_BYTES);
+  #setPrevious(item: Buffer, keyAt: number, keyLength: number, shared: number): void {
+    const length = keyLength + REVISION_BYTES;
+    if (length > this.#previous.length) this.#previous = Buffer.concat([this.#previous], 2 * length);
+    copyBytes(item, keyAt + shared, keyAt + length, this.#previous, shared);
     this.#previousLength = keyLength;
   }
 
@@ -275,4 +276,11 @@ class IndexWriter {
     this.#block.copy(larger, 0, 0, this.#used);
     this.#block = larger;
   }
+}
+
+/** The result is rounded above 2^53. */
+function readU64BE(bytes: Buffer, at: number): number {
+  let value = 0;
+  for (let i = at; i < at + 8; i += 1) value = value * 256 + bytes[i]!;
+  return value;
 }

@@ -11,6 +11,8 @@ import {
   ITEM_KEY,
   itemLength,
   type ItemLocation,
+  type PagesInTree,
+  readU32,
   REVISION_BYTES,
   type Run,
 } from './sort-run.ts';
@@ -56,10 +58,10 @@ export class ExternalSort {
   }
 
   /** @param items complete items, which are much shorter than a run */
-  async addItems(items: Buffer): Promise<void> {
-    if (addItems(this.#run, items)) return;
+  async addItems(items: Buffer, tree: PagesInTree): Promise<void> {
+    if (addItems(this.#run, items, tree)) return;
     await this.#spill();
-    if (!addItems(this.#run, items)) throw new Error(`${items.length} bytes of items do not fit in a run`);
+    if (!addItems(this.#run, items, tree)) throw new Error(`${items.length} bytes of items do not fit in a run`);
   }
 
   /** Calls `use` for all items in order. An item is valid until `use` returns or its promise resolves. */
@@ -228,8 +230,7 @@ function createSorter(capacity: number): Sorter {
     }
     const first = starts[order[from]!]!;
     let shared = Number.MAX_SAFE_INTEGER;
-    for (let i = from + 1; i < to && shared > depth; i += 1)
-      shared = Math.min(shared, sharedSymbols(bytes, first, starts[order[i]!]!, depth));
+    for (let i = from + 1; i < to && shared > depth; i += 1) shared = sharedSymbols(bytes, first, starts[order[i]!]!, depth, shared);
     // All items are copies of one record, from free pages.
     if (shared === Number.MAX_SAFE_INTEGER) return;
     for (let i = from; i < to; i += 1) pack(i, shared);
@@ -246,7 +247,7 @@ function createSorter(capacity: number): Sorter {
   function pack(i: number, depth: number): void {
     const item = order[i]!;
     const start = starts[item]!;
-    const keyLength = bytes.readUInt32LE(start + 4);
+    const keyLength = readU32(bytes, start + 4);
     const s0 = symbolAt(bytes, start, keyLength, depth);
     const s1 = symbolAt(bytes, start, keyLength, depth + 1);
     const s2 = symbolAt(bytes, start, keyLength, depth + 2);
@@ -290,17 +291,17 @@ function symbolAt(bytes: Buffer, start: number, keyLength: number, position: num
   return bytes[start + ITEM_KEY + position - 1]! + 1;
 }
 
-/** The number of equal symbols at the start, which is at least `from`. */
-function sharedSymbols(bytes: Buffer, a: number, b: number, from: number): number {
-  const aLength = bytes.readUInt32LE(a + 4);
-  const bLength = bytes.readUInt32LE(b + 4);
-  const shorter = Math.min(aLength, bLength);
+/** The number of equal symbols at the start, from `from` up to `limit`. */
+function sharedSymbols(bytes: Buffer, a: number, b: number, from: number, limit: number): number {
+  const aLength = readU32(bytes, a + 4);
+  const bLength = readU32(bytes, b + 4);
+  const shorter = aLength < bLength ? aLength : bLength;
   let i = from;
-  while (i < shorter && bytes[a + ITEM_KEY + i] === bytes[b + ITEM_KEY + i]) i += 1;
-  if (i < shorter || aLength !== bLength) return i;
+  while (i < shorter && i < limit && bytes[a + ITEM_KEY + i] === bytes[b + ITEM_KEY + i]) i += 1;
+  if (i === limit || i < shorter || aLength !== bLength) return i;
   if (i === aLength) i += 1; // Skip the end-of-key symbol of both keys.
-  for (; i <= aLength + REVISION_BYTES; i += 1) if (bytes[a + ITEM_KEY + i - 1] !== bytes[b + ITEM_KEY + i - 1]) return i;
-  return Number.MAX_SAFE_INTEGER;
+  for (; i <= aLength + REVISION_BYTES && i < limit; i += 1) if (bytes[a + ITEM_KEY + i - 1] !== bytes[b + ITEM_KEY + i - 1]) return i;
+  return limit;
 }
 
 /** The order of the halves depends on the host's byte order. */

@@ -26,7 +26,7 @@ import { readPage, type Tree } from '../../boltdb/tree.ts';
 import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
 import { partitionPoint } from '../../util/values.ts';
 import { noFields, readFields, type RecordFields } from './record-fields.ts';
-import type { ItemLocation } from './sort-run.ts';
+import type { ItemLocation, PagesInTree } from './sort-run.ts';
 
 /** The bucket path, for error messages. */
 const PATH = ['key'];
@@ -53,10 +53,6 @@ export interface PageScanOptions {
   readonly heldChildren?: number | undefined;
   readonly signal: AbortSignal;
   readonly onProgress?: ((bytes: number) => void) | undefined;
-}
-
-export interface PagesInTree {
-  has(page: number): boolean;
 }
 
 /**

@@ -19,6 +19,10 @@ const LEASE_LENGTH = 8;
 /** The key of a record is main (8 bytes), `_` and sub. */
 const SUB_AT = 9;
 
+export interface PagesInTree {
+  has(page: number): boolean;
+}
+
 export interface Run {
   readonly bytes: Buffer;
   readonly starts: Uint32Array;
@@ -50,19 +54,17 @@ export function addItem(run: Run, leaf: Buffer, { keyAt, recordAt, recordEnd, pa
   const length = FIXED_LENGTH + keyLength + (history ? HISTORY_LENGTH : 0) + (lease ? LEASE_LENGTH : 0);
   const { bytes, used } = run;
   if (used + length > bytes.length || run.count === run.starts.length) return false;
-  bytes.writeUInt32LE(length, used);
-  bytes.writeUInt32LE(keyLength, used + 4);
+  writeU32(bytes, used, length);
+  writeU32(bytes, used + 4, keyLength);
   let at = used + ITEM_KEY;
-  leaf.copy(bytes, at, fields.keyAt, fields.keyEnd);
-  at += keyLength;
-  for (let i = 0; i < 8; i += 1) bytes[at + i] = leaf[keyAt + i]!;
-  for (let i = 0; i < 8; i += 1) bytes[at + 8 + i] = leaf[keyAt + SUB_AT + i]!;
-  at += REVISION_BYTES;
+  at += leaf.copy(bytes, at, fields.keyAt, fields.keyEnd);
+  at = copyBytes(leaf, keyAt, keyAt + 8, bytes, at);
+  at = copyBytes(leaf, keyAt + SUB_AT, keyAt + SUB_AT + 8, bytes, at);
   bytes[at] = (tombstone ? TOMBSTONE : 0) | (history ? HAS_HISTORY : 0) | (lease ? HAS_LEASE : 0);
-  bytes.writeUInt32LE(page, at + 1);
-  bytes.writeUInt32LE(base + keyAt, at + 5);
-  bytes.writeUInt32LE(recordEnd - recordAt, at + 9);
-  bytes.writeUInt32LE(fields.valueLength, at + 13);
+  writeU32(bytes, at + 1, page);
+  writeU32(bytes, at + 5, base + keyAt);
+  writeU32(bytes, at + 9, recordEnd - recordAt);
+  writeU32(bytes, at + 13, fields.valueLength);
   at += 17;
   if (history) {
     bytes.writeDoubleLE(fields.createRevision, at);
@@ -70,8 +72,8 @@ export function addItem(run: Run, leaf: Buffer, { keyAt, recordAt, recordEnd, pa
     at += HISTORY_LENGTH;
   }
   if (lease) {
-    bytes.writeUInt32LE(fields.leaseLow, at);
-    bytes.writeUInt32LE(fields.leaseHigh, at + 4);
+    writeU32(bytes, at, fields.leaseLow);
+    writeU32(bytes, at + 4, fields.leaseHigh);
   }
   run.starts[run.count] = used;
   run.count += 1;
@@ -79,26 +81,28 @@ export function addItem(run: Run, leaf: Buffer, { keyAt, recordAt, recordEnd, pa
   return true;
 }
 
-/** Appends complete items. @returns false, and adds none, if they may not all fit */
-export function addItems(run: Run, items: Buffer): boolean {
+/** Appends those of the complete items that are in the tree. @returns false, and adds none, if they may not all fit */
+export function addItems(run: Run, items: Buffer, tree: PagesInTree): boolean {
   if (run.used + items.length > run.bytes.length || run.count + items.length / FIXED_LENGTH > run.starts.length) return false;
   run.bytes.set(items, run.used);
-  for (let at = 0; at < items.length; at += itemLength(items, at)) run.starts[run.count++] = run.used + at;
+  for (let at = 0; at < items.length; at += itemLength(items, at)) {
+    if (tree.has(itemPage(items, at))) run.starts[run.count++] = run.used + at;
+  }
   run.used += items.length;
   return true;
 }
 
 export function itemLength(bytes: Buffer, at: number): number {
-  return bytes.readUInt32LE(at);
+  return readU32(bytes, at);
 }
 
 export function itemPage(bytes: Buffer, at: number): number {
-  return bytes.readUInt32LE(at + ITEM_KEY + bytes.readUInt32LE(at + 4) + REVISION_BYTES + 1);
+  return readU32(bytes, at + ITEM_KEY + readU32(bytes, at + 4) + REVISION_BYTES + 1);
 }
 
 export function compareItems(a: Buffer, aAt: number, b: Buffer, bAt: number): number {
-  const aLength = a.readUInt32LE(aAt + 4);
-  const bLength = b.readUInt32LE(bAt + 4);
+  const aLength = readU32(a, aAt + 4);
+  const bLength = readU32(b, bAt + 4);
   const shorter = Math.min(aLength, bLength);
   let i = aAt + ITEM_KEY;
   let j = bAt + ITEM_KEY;
@@ -112,4 +116,23 @@ export function compareItems(a: Buffer, aAt: number, b: Buffer, bAt: number): nu
     if (difference !== 0) return difference;
   }
   return 0;
+}
+
+/** Buffer's methods check their arguments, which takes longer than handling the few bytes of a field. */
+export function readU32(bytes: Buffer, at: number): number {
+  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
+}
+
+function writeU32(bytes: Buffer, at: number, value: number): void {
+  bytes[at] = value;
+  bytes[at + 1] = value >>> 8;
+  bytes[at + 2] = value >>> 16;
+  bytes[at + 3] = value >>> 24;
+}
+
+/** @returns the offset in `to` after the copied bytes */
+export function copyBytes(from: Buffer, start: number, end: number, to: Buffer, at: number): number {
+  let next = at;
+  for (let i = start; i < end; i += 1) to[next++] = from[i]!;
+  return next;
 }
