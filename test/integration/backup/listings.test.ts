@@ -87,3 +87,12 @@ test('a run is recorded once, after its manifest, and without a wait for its key
   expect(indexing).toHaveResolvedTimes(1);
   expect(writes()).toEqual([expect.stringContaining(`put main/${result.id}`), expect.stringContaining('put _runs/')]);
 });
+
+test('a run that fails before it has a client for etcd is recorded too', async () => {
+  const bucket = memoryStore('disk');
+  await backUp({ ...REQUEST, stores: [bucket] }, subject.context());
+  bucket.calls.length = 0;
+  const config = { ...subject.config, clusters: { main: { ...subject.config.clusters['main']!, endpoints: [] } } };
+  await expect(backUp({ ...REQUEST, stores: [bucket] }, subject.context({ config }))).rejects.toMatchObject({ code: 'config-invalid' });
+  expect(bucket.calls.filter((call) => call.startsWith('put'))).toEqual([expect.stringContaining('put _runs/')]);
+});
