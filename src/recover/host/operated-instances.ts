@@ -103,8 +103,9 @@ async function asCandidate(found: EtcdInstance, journals: readonly SavedJournal[
   return { ...instance, platform, label, ...(unit !== undefined && { unit }), next, hasJournal, ...(isInDoubt && { isUnproved: true }) };
 }
 
-function asProved({ isUnproved: _, ...candidate }: Candidate): Candidate {
-  return candidate;
+function asProved(candidate: Candidate): Candidate {
+  const { isUnproved: _isUnproved, ...proved } = candidate;
+  return proved;
 }
 
 async function selectSharingData(journals: readonly SavedJournal[], { effective: { dataDir } }: EtcdInstance): Promise<SavedJournal[]> {

@@ -1,6 +1,7 @@
 /** Resolves names that the host's DNS does not know, such as those of a Docker network, for the duration of some work. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { LookupFunction } from 'node:net';
+import { callbackify } from 'node:util';
 
 export type Alias =
   | { readonly kind: 'address'; readonly ip: string }
@@ -27,7 +28,7 @@ export function aliasLookup(): { readonly lookup?: LookupFunction } {
         done(Object.assign(new Error(`connect ECONNREFUSED ${name}: it is stopped`), { code: 'ECONNREFUSED' }), '');
       else lookUpInDns(alias.kind === 'address' ? alias.ip : name, options, done);
     };
-    resolve(name).then(respond, (error: NodeJS.ErrnoException) => done(error, ''));
+    callbackify(resolve)(name, (error, alias) => (error === null ? respond(alias) : done(error, '')));
   };
   return { lookup };
 }
