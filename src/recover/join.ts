@@ -41,7 +41,7 @@ import { openLocalReplace } from './repair.ts';
 import { type RecoveryStep, stepsOf } from './run/runner.ts';
 import type { Situation } from './situation.ts';
 import { hostWorkOf } from './steps.ts';
-import { storedSuccessions } from './succession.ts';
+import { storedSuccessions } from './succession/in-stores.ts';
 import { isAnnounced } from './waiting.ts';
 
 const POLL_MS = 500;

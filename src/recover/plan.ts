@@ -29,7 +29,7 @@ import type { RebuildRequest } from './rebuild.ts';
 import { healthOf, openLocalReplace, type Replacement } from './repair.ts';
 import { readSituation, type Situation } from './situation.ts';
 import { newestBackupIn } from './source.ts';
-import { listedStoresOf, storedSuccessions } from './succession.ts';
+import { listedStoresOf, storedSuccessions } from './succession/in-stores.ts';
 import { observeSuccessor, withdrawnOf } from './undo.ts';
 
 const POLL_MS = 500;

@@ -32,7 +32,7 @@ import { AddressProbe, listedOf, type Recorded } from './old-cluster.ts';
 import { listedFrom } from './situation.ts';
 import { type RecoveryStep, stepsOf, type StepWork } from './run/runner.ts';
 import { hostWorkOf } from './steps.ts';
-import { listedStoresOf, withdrawSuccessions } from './succession.ts';
+import { listedStoresOf, withdrawSuccessions } from './succession/in-stores.ts';
 import { countWrites, type WrittenKeys } from './writes.ts';
 import { memberText } from '../util/names.ts';
 

@@ -29,7 +29,8 @@ import { type RebuildJournal, retireJournal, saveJournal } from './journal.ts';
 import { joinCommandOf } from './next-steps.ts';
 import { AddressProbe, type Recorded, serveClaim } from './old-cluster.ts';
 import { listedFrom, readMembersIn } from './situation.ts';
-import { addSuccessions, publishSuccessions } from './succession.ts';
+import { publishSuccessions } from './succession/in-stores.ts';
+import { addSuccessions } from './succession/records.ts';
 
 const POLL_MS = 500;
 const KEY_TIMEOUT_MS = 3_000;

@@ -15,7 +15,7 @@ import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { omissionsOf } from '../../restore/loss/stored.ts';
 import { poll, AGAIN } from '../../util/waiting.ts';
 import type { Histories, PastPodRun } from '../decide/pods/types.ts';
-import type { BuiltCluster } from '../succession.ts';
+import type { BuiltCluster } from '../succession/records.ts';
 import type { Rebuild } from '../journal.ts';
 import type { BuiltDatabase } from './protocol.ts';
 

@@ -12,7 +12,7 @@ import { Refusal } from '../decide/refusal.ts';
 import { successorOf } from '../rebuild.ts';
 import type { RecoveryStep, StepWork } from '../run/runner.ts';
 import { unitOf } from '../../platform/statefulset/read.ts';
-import { addSuccessions } from '../succession.ts';
+import { addSuccessions } from '../succession/records.ts';
 import { isPaused, labelOf, setPaused } from './gitops.ts';
 import type { Helper } from './helpers.ts';
 import { builtOf, type PodJournal } from './journal.ts';

@@ -42,14 +42,10 @@ import { checkResumeLogins } from '../logins.ts';
 import { AddressProbe } from '../old-cluster.ts';
 import { buildMember } from '../rebuild.ts';
 import { checkDiskSpace } from '../room.ts';
-import {
-  backUpSuccessor,
-  type BuiltCluster,
-  publishSuccessions,
-  storedSuccessions,
-  withdrawSuccessions,
-  writeRecords,
-} from '../succession.ts';
+import { backUpSuccessor } from '../succession/first-backup.ts';
+import { writeRecords } from '../succession/in-etcd.ts';
+import { publishSuccessions, storedSuccessions, withdrawSuccessions } from '../succession/in-stores.ts';
+import type { BuiltCluster } from '../succession/records.ts';
 import { readWritten } from '../undo.ts';
 import { countOwnKeys } from '../writes.ts';
 import { checkMembers } from './check.ts';
