@@ -134,6 +134,7 @@ export const SHORT_NODES_FILES = [
   'tutorial-cronjob',
   'recover-statefulset-short',
   'recover-kubeasz',
+  'recover-bare',
   'readme',
   'systemd-once',
   'systemd-init',
