@@ -14,6 +14,13 @@ export function isInRange(key: Buffer, { from, to }: KeyRange): boolean {
   return (from === undefined || key.compare(from) >= 0) && (to === undefined || key.compare(to) < 0);
 }
 
+/** Returns undefined if no key can be in both ranges. */
+export function overlapOf(range: KeyRange, bounds: Readonly<Record<'from' | 'to', Buffer>>): KeyRange | undefined {
+  const from = range.from !== undefined && range.from.compare(bounds.from) > 0 ? range.from : bounds.from;
+  const to = range.to !== undefined && range.to.compare(bounds.to) < 0 ? range.to : bounds.to;
+  return from.compare(to) < 0 ? { from, to } : undefined;
+}
+
 /** The first key after all keys with this prefix; undefined if the prefix consists of 0xff bytes. */
 export function afterPrefix(prefix: Buffer): Buffer | undefined {
   let length = prefix.length;

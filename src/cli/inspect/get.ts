@@ -195,6 +195,7 @@ async function put(invocation: GetInvocation, keys: WrittenKeys, { opened, sourc
     ...keys,
     at,
     backups: sources.catalog?.backups ?? [],
+    countsLiveOnly: keys.prefix,
     findRefusal: (plan, cluster) => findStaleRefusal(invocation, { ...keys, ...cluster, plan, opened, sources }),
   });
 }

@@ -33,6 +33,8 @@ const MAX_SUMMARY_KEYS = 20;
 
 export interface Result {
   readonly plan: PutPlan;
+  /** How many live keys of the prefix the backup lacks; null if they could not be counted. */
+  readonly liveOnly: number | null | undefined;
   /** The backup ID or the file path. */
   readonly from: string;
   /** The cluster ID in hex. */
@@ -91,7 +93,7 @@ function skippedTable({ skipped }: PutPlan): Text {
 }
 
 /** The summary is next to the prompt. It starts with the live values that would be lost, because the table can be long. */
-function planText({ plan, from, clusterId, warnings, leaseAdvice }: Result): Text {
+function planText({ plan, liveOnly, from, clusterId, warnings, leaseAdvice }: Result): Text {
   const { changes, skipped, same } = plan;
   const added = changes.filter(({ kind }) => kind === 'added').length;
   const skippedCount = skipped.length === 0 ? '' : `, ${skipped.length} skipped`;
@@ -104,8 +106,15 @@ function planText({ plan, from, clusterId, warnings, leaseAdvice }: Result): Tex
     added > 0 && added < changes.length && 'to keep the live keys, and add only the others, add --only-missing',
     leaseAdvice,
     `from ${from} to cluster ${clusterId}: ${added} to add, ${changes.length - added} to change, ${same} unchanged${skippedCount}`,
+    liveOnlyText(liveOnly),
     changes.length > 1 && 'keys are written atomically in batches of up to 100 keys and 1 MiB',
   ];
+}
+
+function liveOnlyText(liveOnly: Result['liveOnly']): Text {
+  if (liveOnly === undefined || liveOnly === 0) return undefined;
+  if (liveOnly === null) return 'live keys that the backup lacks will stay; they could not be counted';
+  return `the backup lacks ${count(liveOnly, 'live key')} with this prefix: ${plural(liveOnly, 'it stays', 'they stay')}`;
 }
 
 function overwrittenText(changes: readonly Change[], label: string): Text {
@@ -122,13 +131,14 @@ function changesWritten(puts: readonly Put[]): Change[] {
   return puts.filter(({ outcome }) => outcome === 'put').map(({ change }) => change);
 }
 
-function nothingText({ plan, from, clusterId, warnings, leaseAdvice }: Result): Text {
+function nothingText({ plan, liveOnly, from, clusterId, warnings, leaseAdvice }: Result): Text {
   const { same, skipped } = plan;
   const equal = skipped.length === 0 ? plural(same, 'the key is', `all ${same} keys are`) : `${skipped.length} skipped, ${same}`;
   return [
     skippedTable(plan),
     labelled('warning', warnings),
     `nothing to put: ${equal} identical in ${from} and in cluster ${clusterId}`,
+    liveOnlyText(liveOnly),
     leaseAdvice,
   ];
 }
@@ -142,6 +152,7 @@ function putText(result: Result, puts: readonly Put[], shown: boolean): Text {
     table(COLUMNS, tableRows),
     !shown && [skippedTable(plan), labelled('warning', warnings), overwrittenText(changesWritten(puts), 'overwritten')],
     `from ${from} to cluster ${clusterId}: ${countsText(plan, puts)}`,
+    !shown && liveOnlyText(result.liveOnly),
     countOf(puts, 'conflict', 'failed', 'not-tried') > 0 && 'rerun the same command to put the remaining keys',
     result.leaseAdvice,
   ];
@@ -166,7 +177,7 @@ export function countOf(puts: readonly Put[], ...outcomes: readonly Put['outcome
 
 export function resultJson(
   outcome: 'put' | 'partial' | 'dry-run' | 'nothing-to-do',
-  { plan, from, clusterId, warnings, leaseAdvice }: Result,
+  { plan, liveOnly, from, clusterId, warnings, leaseAdvice }: Result,
   puts?: readonly Put[],
   stopped?: WardenError,
 ): Record<string, unknown> {
@@ -176,6 +187,7 @@ export function resultJson(
     from,
     clusterId,
     same: plan.same,
+    liveOnly,
     changes: rows.map(({ key, preview: _preview, ...fields }) => nullable({ ...keyJson(key), ...fields })),
     skipped: plan.skipped.map(({ key, reason }) => ({ ...keyJson(key), reason })),
     warnings: leaseAdvice === undefined ? warnings : [...warnings, leaseAdvice],

@@ -17,6 +17,7 @@ import { comparedLiveSide } from '../../inspect/live.ts';
 import { secretPlaceOf } from '../../inspect/objects/owners.ts';
 import { executePut } from '../../inspect/put/execute.ts';
 import { clusterProblem, historyProblem, keysProblem, UNREADABLE_CONSEQUENCE, warningsOf } from '../../inspect/put/gate.ts';
+import { countLiveOnly } from '../../inspect/put/live-only.ts';
 import { ObjectReview } from '../../inspect/put/object-review.ts';
 import { planPut, type PlanRequest, type PutPlan } from '../../inspect/put/plan.ts';
 import { checkSameHistory, type SameEtcd } from '../../inspect/same-etcd.ts';
@@ -60,6 +61,8 @@ interface PutTask extends WrittenKeys {
   /** Returns the current command with a further flag. Default: that of `get`. */
   readonly commandWith?: (flag: string) => string;
   readonly screen?: PutScreen;
+  /** The source has every key of the prefix, so the result says how many other keys the cluster has there. */
+  readonly countsLiveOnly?: boolean;
 }
 
 const PREVIEW_CHARACTERS = 60;
@@ -106,8 +109,10 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
     // The owners of a Secret can be anywhere in the backup.
     task.directory.expect?.({});
     const objectWarnings = review === undefined ? [] : await findObjectWarnings(invocation, review, snapshotSide(task.directory, task.at));
+    const liveOnlyRequest = { range: rangeOf(task), plan, keyPrefix: cluster.keyPrefix };
     const result: Result = {
       plan,
+      liveOnly: task.countsLiveOnly === true ? ((await countLiveOnly(liveRange, liveOnlyRequest, signal)) ?? null) : undefined,
       from: snapshot.name,
       clusterId: hex(view.clusterId),
       leaseAdvice,

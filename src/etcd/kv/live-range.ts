@@ -89,10 +89,10 @@ export class LiveRange {
     return records.map(parseKeyValue);
   }
 
-  /** The number of all keys at the revision. */
-  async count(signal: AbortSignal): Promise<bigint> {
-    const { revision } = await this.pin({}, signal);
-    return (await this.#range({ ...spanOf({}), revision, limit: 1n, keysOnly: true }, signal)).count;
+  /** The number of keys at the revision. etcd counts them in its index. */
+  async count(signal: AbortSignal, bounds: LiveRangeBounds = {}): Promise<bigint> {
+    const { revision } = await this.pin(bounds, signal);
+    return (await this.#range({ ...spanOf(bounds), revision, limit: 1n, keysOnly: true }, signal)).count;
   }
 
   close(): void {

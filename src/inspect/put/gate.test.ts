@@ -16,7 +16,7 @@ function view(changes: { clusterId?: bigint; quorum?: boolean; alarms?: readonly
 }
 
 function plan(changes: Partial<PutPlan> = {}): PutPlan {
-  return { changes: [], same: 0, kubernetes: { keys: 0, encrypted: 0 }, skipped: [], own: 0, ...changes };
+  return { changes: [], same: 0, existing: 0, kubernetes: { keys: 0, encrypted: 0 }, skipped: [], own: 0, ...changes };
 }
 
 describe('checks before keys are put back', () => {

@@ -49,7 +49,7 @@ describe('planning to put keys back', () => {
       ['added', '/a/absent', 2n, 0n, 0, 0n],
       ['changed', '/a/changed', 7n, 3n, 5, 'keep'],
     ]);
-    expect(found).toMatchObject({ same: 1, skipped: [], kubernetes: { keys: 0, encrypted: 0 } });
+    expect(found).toMatchObject({ same: 1, existing: 2, skipped: [], kubernetes: { keys: 0, encrypted: 0 } });
     expect(found.changes[1]?.preview).toBe('/a/changed: newer -> new');
     expect(live.transactions).toEqual([]);
   });

@@ -40,6 +40,8 @@ export interface PutPlan {
   /** The changes in key order. */
   readonly changes: readonly Change[];
   readonly same: number;
+  /** How many keys of the backup the cluster has, with any value. */
+  readonly existing: number;
   /** The number of changes to API server keys, and how many of those keys have an encrypted value. */
   readonly kubernetes: { readonly keys: number; readonly encrypted: number };
   /** In key order. */
@@ -100,7 +102,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
   const differing = await narrowRange(request, maxChanges);
   const changes: Change[] = [];
   const skipped: Skipped[] = [];
-  const plan = { changes, skipped, same: 0, kubernetes: { keys: 0, encrypted: 0 }, own: 0 };
+  const plan = { changes, skipped, same: 0, existing: 0, kubernetes: { keys: 0, encrypted: 0 }, own: 0 };
   const leases = new Map<bigint, boolean>();
   let compared = 0;
   let batch: BackupKey[] = [];
@@ -118,6 +120,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
     const { entry, revision, value } = key;
     const lease = (await canRestoreLease(revision.lease)) ? revision.lease : 0n;
     const change = changeOf(key, now, lease, at);
+    if (now !== undefined) plan.existing += 1;
     if (change === undefined) {
       plan.same += 1;
       return;
@@ -149,9 +152,14 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
     for await (const entry of directory.entries(range, signal)) {
       const revision = liveAt(entry, at);
       if (revision === undefined) continue;
-      if (request.own?.(entry.key) === true) plan.own += 1;
-      else if (differing?.has(keyText(entry.key)) === false) plan.same += 1;
-      else yield { entry, revision, ...unreadValueOf(directory, entry, revision) };
+      if (request.own?.(entry.key) === true) {
+        plan.own += 1;
+      } else if (differing?.has(keyText(entry.key)) === false) {
+        plan.same += 1;
+        plan.existing += 1;
+      } else {
+        yield { entry, revision, ...unreadValueOf(directory, entry, revision) };
+      }
     }
   }
 

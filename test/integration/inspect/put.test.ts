@@ -412,6 +412,21 @@ describe('get --put and --put-prefix', () => {
     expect(await cluster.etcdctl(['get', '--prefix', '/app/', '--print-value-only'])).toBe('modified\ntwo\u001b[31m\nagain\n');
   });
 
+  test('a prefix says how many live keys the backup lacks, apart from those of etcd-warden', async () => {
+    const later = ['/app/later-1', '/app/later-2', '/apps', '/etcd-warden/lock', '/etcd-warden/of-a-client'];
+    for (const key of later) await cluster.etcdctl(['put', key, 'x']);
+    await cluster.etcdctl(['del', '/app/b']);
+    const liveOnlyOf = async (prefix: string): Promise<unknown> =>
+      JSON.parse((await warden(['get', id, prefix, '--put-prefix', '--dry-run', '--json'])).stdout).liveOnly;
+    expect([await liveOnlyOf('/app/'), await liveOnlyOf('/many/'), await liveOnlyOf('')]).toEqual([2, 0, 4]);
+    const args = ['get', id, '/app/', '--put-prefix'];
+    const sentence = 'the backup lacks 2 live keys with this prefix: they stay';
+    expect((await warden(args, false)).stderr).toContain(sentence);
+    // The second run has nothing to put.
+    for (let run = 0; run < 2; run++) expect((await warden([...args, '--yes'])).stdout).toContain(sentence);
+    for (const key of later) await cluster.etcdctl(['del', key]);
+  });
+
   test('puts a single key, with the result in JSON', async () => {
     await cluster.etcdctl(['del', '/app/', '--prefix']);
     const { code, stdout } = await warden(['get', id, '/app/a', '--put', '--yes', '--json']);
