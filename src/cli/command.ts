@@ -55,6 +55,8 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   readonly hasSideEffects?: true;
   /** Whether this invocation of a command with side effects has none. */
   onlyReads?(args: readonly string[], options: ParsedFlags<Own>): boolean;
+  /** Whether the notes of this invocation wait for its result. A prompt shows them earlier. */
+  leadsWithResult?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** The loss of the terminal stops the command gracefully, as Ctrl-C does. */
   readonly stopsOnHangup?: true;
   /**
@@ -119,6 +121,8 @@ export interface CommandResult {
   /** The document described in docs/reference/json.md. 64-bit numbers are strings. */
   readonly json?: unknown;
   readonly text?: Text;
+  /** Follows the text and the notes that have waited for it, such as the next steps. */
+  readonly closing?: Text;
   /** Used only if the command covers all clusters. */
   readonly summary?: ClusterSummary;
 }

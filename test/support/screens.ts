@@ -23,7 +23,7 @@ export interface Screen {
 export async function screenOf(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Screen> {
   const lines: string[] = [];
   const print = (text: string): void => void lines.push(text);
-  const output = { ...recordedOutput({ width: COLUMNS, errWidth: COLUMNS }), out: print, err: print };
+  const output = { ...recordedOutput({ width: COLUMNS, errWidth: COLUMNS }), out: print, err: print, terminal: true, errTerminal: true };
   const code = await runCli(args, { env, output });
   return { code, text: lines.join('\n') };
 }
@@ -59,7 +59,7 @@ interface Expectations {
 export async function expectScreen(name: string, text: string, { lines, replace = [] }: Expectations): Promise<void> {
   const printed = text.trimEnd().split('\n');
   expect(printed.length, text).toBeLessThanOrEqual(lines);
-  const isTooWide = (line: string): boolean => widthOf(line) > COLUMNS && !/^ {4,}\S/.test(line);
+  const isTooWide = (line: string): boolean => widthOf(line) > COLUMNS && !/^(?: {4,}\S| *`[^`]*`\S*$)/.test(line);
   expect(printed.filter(isTooWide)).toEqual([]);
 
   const host: Replacement = [new RegExp(String.raw`(?<![\w/.-])${hostname()}(?![\w/-])`, 'g'), 'host-1'];

@@ -61,12 +61,14 @@ async function runOnEach(run: WholeRun, coverage: Coverage, clusters: readonly P
   reportProgress();
   for await (const outcome of workOnEach(clusters, coverage.load, work)) {
     await view.add(outcome);
+    outcome.reporter.releaseNotes();
     exitCodes.push(outcome.exitCode);
     if (outcome.exitCode !== 0) failures.push(`cluster ${outcome.name}: ${headlineOf(outcome)}`);
     reportProgress();
   }
   reporter.endWork();
   await view.end();
+  reporter.releaseNotes();
   for (const { name, notRun } of clusters) if (notRun === undefined) reportWarnings(run, name);
   await reportFailures(run, failures);
   return signal.aborted ? ERRORS.interrupted.exit : worstExitCode(exitCodes);

@@ -10,7 +10,7 @@ import { type CommandFailure, describeFailure, printFailure } from '../output/fa
 import { jsonText } from '../output/json.ts';
 import { type ProgressLine, progressLine } from '../output/progress.ts';
 import { terminalPrompt } from '../output/prompt.ts';
-import { type Output, printNote } from '../output/terminal.ts';
+import { type NoteLabel, noteOf, type Output } from '../output/terminal.ts';
 import { render, type Text } from '../output/text.ts';
 import type { CommandConfig } from './configure.ts';
 import type { CommandRequest } from './request.ts';
@@ -28,6 +28,8 @@ export class Reporter {
   readonly #warned = new Set<string>();
   /** The line that names the cluster that the command changes, until it is printed. */
   #target: string | undefined;
+  /** The notes that wait for the result. Undefined if notes are printed at once. */
+  #heldNotes: string[] | undefined;
 
   static async open(request: CommandRequest, config: CommandConfig): Promise<Reporter> {
     const logger = await loadLogger(request, config.loaded);
@@ -39,8 +41,10 @@ export class Reporter {
     this.#request = request;
     this.#config = config;
     this.#log = logger;
+    const holdsNotes = !request.json && request.definition.leadsWithResult?.(request.args, request.options) === true;
+    this.#heldNotes = holdsNotes ? [] : undefined;
     const hasLog = logger !== silentLogger;
-    const commandLogger = hasLog ? logger : notableLogger((message) => printNote(this.commandOutput(), message, 'warning'));
+    const commandLogger = hasLog ? logger : notableLogger((message) => this.#noteWithFlags(message, 'warning'));
     const onCreated = (path: string): void => void this.#created.add(`created the store directory ${path}`);
     this.logger = request.isDaemon ? logger : observeCreatedStores(commandLogger, onCreated);
     this.suggestions = suggestions;
@@ -59,9 +63,14 @@ export class Reporter {
   warn(warning: string | undefined): void {
     if (warning === undefined || this.#warned.has(warning)) return;
     this.#warned.add(warning);
-    const { output, isDaemon } = this.#request;
-    if (isDaemon) this.logger.warn({}, warning);
-    else printNote({ ...output, err: (text) => this.progress.note(text) }, warning, 'warning');
+    if (this.#request.isDaemon) this.logger.warn({}, warning);
+    else this.#note(warning, 'warning');
+  }
+
+  /** Prints the notes that have waited for the result, and later ones at once. */
+  releaseNotes(): void {
+    for (const note of this.#heldNotes ?? []) this.progress.note(note);
+    this.#heldNotes = undefined;
   }
 
   /** The target precedes the prompt, or else the result. On standard error, cron would mail it for each run. */
@@ -70,14 +79,14 @@ export class Reporter {
   }
 
   reportConfigNotes(): void {
-    const { output, isDaemon, argWarnings = [] } = this.#request;
+    const { isDaemon, argWarnings = [] } = this.#request;
     const { loaded, flagWarnings, local } = this.#config;
     for (const warning of [...argWarnings, ...loaded.warnings, ...flagWarnings]) this.warn(warning);
     const inherited = inheritedNoteOf(loaded);
     if (isDaemon && inherited !== undefined) this.logger.info({}, inherited);
     if (local.found === undefined) return;
     if (isDaemon) this.logger.info({}, local.found.note);
-    else printNote(output, local.found.note);
+    else this.#note(local.found.note);
   }
 
   /** Shows immediately what the command waits for. Unresponsive members and stores can take many seconds. */
@@ -92,18 +101,21 @@ export class Reporter {
   }
 
   reportSignal(name: string): void {
+    this.releaseNotes();
     if (this.#request.isDaemon || name === 'SIGHUP') return;
     const repeat = name === 'SIGINT' ? 'press Ctrl-C' : 'send it';
     this.progress.note(`${name}: stopping; ${repeat} again to exit immediately`);
   }
 
   /** @returns the exit code */
-  reportResult({ exitCode = 0, json: document, text }: CommandResult): number {
+  reportResult({ exitCode = 0, json: document, text, closing }: CommandResult): number {
     const { output, json } = this.#request;
     this.progress.end();
     if (json && document !== undefined) output.out(jsonText(document));
     if (json || text === undefined) this.#noteCreatedStores();
     else output.out(this.render([this.#target, text, [...this.#created]]));
+    this.releaseNotes();
+    if (!json && closing !== undefined) output.out(this.render(closing));
     if (exitCode !== 0) this.#explainSources();
     return exitCode;
   }
@@ -120,6 +132,7 @@ export class Reporter {
     } else {
       this.printFailure(failure);
     }
+    this.releaseNotes();
     if (failure.exitCode !== ERRORS.usage.exit) this.#noteTarget();
     if (failure.exitCode !== 0) this.#explainSources();
     return failure.exitCode;
@@ -152,6 +165,7 @@ export class Reporter {
         return output.write(piece);
       },
       err: (text) => this.progress.note(this.suggestions.addFlags(text)),
+      note: (message, label) => this.#noteWithFlags(message, label),
     };
   }
 
@@ -161,9 +175,20 @@ export class Reporter {
     if (prompt === undefined) return undefined;
     return (question) => {
       const resume = this.progress.pause();
+      this.releaseNotes();
       this.#noteTarget();
       return prompt(question).finally(resume);
     };
+  }
+
+  #note(message: string, label?: NoteLabel): void {
+    const note = noteOf(this.#request.output, message, label);
+    if (this.#heldNotes === undefined) this.progress.note(note);
+    else this.#heldNotes.push(note);
+  }
+
+  #noteWithFlags(message: string, label: NoteLabel): void {
+    this.#note(this.suggestions.addFlags(message), label);
   }
 
   #noteTarget(): void {
@@ -173,16 +198,16 @@ export class Reporter {
 
   #noteCreatedStores(): void {
     if (this.#request.options['quiet'] === true) return;
-    for (const line of this.#created) printNote(this.#request.output, line);
+    for (const line of this.#created) this.#note(line);
   }
 
   /** After a failure, names the etcd of this host that was not used, and inherited limits of compaction. */
   #explainSources(): void {
-    const { definition, output, isDaemon } = this.#request;
+    const { definition, isDaemon } = this.#request;
     const { local, loaded } = this.#config;
     if (isDaemon) return;
     const limits = hasTask(traitsOf(definition.name), 'maintain') ? inheritedNoteOf(loaded, 'history') : undefined;
-    for (const line of [local.obstacle, limits].flatMap((text) => text?.split('\n') ?? [])) printNote(output, line);
+    for (const line of [local.obstacle, limits].flatMap((text) => text?.split('\n') ?? [])) this.#note(line);
   }
 }
 

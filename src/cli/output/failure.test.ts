@@ -69,3 +69,29 @@ test('a hint with a long command shows a block, and keeps one line in JSON', () 
   expect(text).toBe('no\nhint: run this:\n  a\n  b');
   expect(json).toMatchObject({ error: { hint: 'run `a; b`' } });
 });
+
+describe('in a terminal', () => {
+  function linesOf(message: string, hint: string | Block): string[] {
+    const output = { ...recordedOutput({ errWidth: 30 }), errTerminal: true };
+    printFailure(describeFailure(new WardenError('refused', message, { hint })), output, false);
+    return output.errLines.join('\n').split('\n');
+  }
+
+  test('a failure is wrapped between words, and a flag stays with its value', () => {
+    expect(linesOf('the store does not respond in time', 'wait, or add the flag --store second')).toEqual([
+      'error: the store does not',
+      'respond in time',
+      'hint: wait, or add the flag',
+      '--store second',
+    ]);
+  });
+
+  const command = 'etcd-warden copy --missing --to /srv/backups';
+  test.each([
+    [`first run \`${command}\`, then retry`, `\`${command}\`,`],
+    [`to copy them: ${command}`, command],
+    [new Block('run it', ['run this:', '  for a in one two three; do echo $a; done']), '  for a in one two three; do echo $a; done'],
+  ])('a command stays on one line: %s', (hint, line) => {
+    expect(linesOf('no', hint)).toContain(line);
+  });
+});

@@ -2,7 +2,7 @@
 import { asError, type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
 import { hintLine, printable } from './text.ts';
 import { jsonText } from './json.ts';
-import type { Output } from './terminal.ts';
+import { type Output, wrappedForErr } from './terminal.ts';
 import { errnoMessageOf } from '../../util/errno.ts';
 import { withoutNodeAdvice } from '../../util/net/tls-faults.ts';
 
@@ -11,6 +11,8 @@ export interface CommandFailure {
   /** The error document described in docs/reference/json.md. */
   readonly json: unknown;
   readonly text: string;
+  /** This many lines at the end of the text are commands, which must not be wrapped. */
+  readonly commandLineCount: number;
 }
 
 export function describeFailure(thrown: unknown): CommandFailure {
@@ -26,6 +28,7 @@ export function describeFailure(thrown: unknown): CommandFailure {
     exitCode: ERRORS[code].exit,
     json: { error: { code, message, hint, problems } },
     text: [...lines, ...(sentence === undefined ? [] : [hintLine(sentence)]), ...commandLines].map(printable).join('\n'),
+    commandLineCount: commandLines.length,
   };
 }
 
@@ -45,8 +48,10 @@ function messageOf(error: Error): string {
 }
 
 export function printFailure(failure: CommandFailure, output: Output, json: boolean): void {
-  if (json) output.out(jsonText(failure.json));
-  else output.err(`${output.style('red', 'error:')} ${failure.text}`);
+  if (json) return output.out(jsonText(failure.json));
+  const lines = `${output.style('red', 'error:')} ${failure.text}`.split('\n');
+  const sentences = lines.splice(0, lines.length - failure.commandLineCount);
+  output.err([...sentences.map((sentence) => wrappedForErr(output, sentence)), ...lines].join('\n'));
 }
 
 /** Returns the exit code for work on several objects: 3 if only some failed. Each entry is an error code, or undefined for success. */

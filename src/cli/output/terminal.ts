@@ -2,8 +2,10 @@
 import { fstatSync, statSync } from 'node:fs';
 import { styleText } from 'node:util';
 import { orUndefined } from '../../util/values.ts';
-import { type Paint, printable } from './text.ts';
+import { type Paint, printable, wrapAroundCommands } from './text.ts';
 import { exitProcess } from '../../util/runtime/exit.ts';
+
+export type NoteLabel = 'note' | 'warning';
 
 /** Tests substitute their own implementation. */
 export interface Output {
@@ -16,6 +18,8 @@ export interface Output {
   write(chunk: string | Buffer): Promise<void>;
   /** Prints progress, warnings and errors to standard error. */
   err(text: string): void;
+  /** Takes the notes of {@link printNote} in place of `err`. */
+  readonly note?: (message: string, label: NoteLabel) => void;
   /** Replaces the last line of a live standard error. */
   rewrite(text: string): void;
   /** True if standard output is a terminal, which must not receive binary data. */
@@ -77,8 +81,18 @@ function isNullDevice({ fd }: NodeJS.WriteStream & { readonly fd?: number }): bo
 }
 
 /** Prints a note that is not part of the result. */
-export function printNote(output: Output, message: string, label: 'note' | 'warning' = 'note'): void {
-  output.err(`${output.style('yellow', `${label}:`)} ${printable(message)}`);
+export function printNote(output: Output, message: string, label: NoteLabel = 'note'): void {
+  if (output.note === undefined) output.err(noteOf(output, message, label));
+  else output.note(message, label);
+}
+
+export function noteOf(output: Output, message: string, label: NoteLabel = 'note'): string {
+  return wrappedForErr(output, `${output.style('yellow', `${label}:`)} ${printable(message)}`);
+}
+
+/** Wraps only in a terminal. In a log, a message stays on one line, where `grep` finds it. */
+export function wrappedForErr({ errTerminal, errWidth }: Output, sentence: string): string {
+  return errTerminal === true ? wrapAroundCommands(sentence, errWidth).join('\n') : sentence;
 }
 
 /** The exit code that a shell reports for a process killed by SIGPIPE: 128 + 13. */

@@ -36,6 +36,11 @@ export function unwrapped(sentence: string): Text {
   return (_, edit) => printable(edit(sentence));
 }
 
+/** Marks a paragraph whose commands in backticks get no line breaks, so that they can be copied. */
+export function withWholeCommands(paragraph: string): Text {
+  return (width, edit) => wrapAroundCommands(printable(edit(paragraph)), width).join('\n');
+}
+
 /** Colors the verdict in a paragraph, unless a line break splits it. The default is the label, up to the first colon. */
 export function colored(color: Color, paragraph: string, verdict = paragraph.split(':')[0]!): Text {
   return (width, edit, paint) => render(paragraph, width, edit).replace(verdict, (found) => paint(color, found));
@@ -62,6 +67,14 @@ export function labelled(label: 'note' | 'warning' | 'cause', sentences: readonl
   return label === 'note' ? lines : lines.map((line) => colored(label === 'cause' ? 'red' : 'yellow', line));
 }
 
+/** Like {@link labelled}, for warnings that may name a command to copy. */
+export function warningsText(sentences: readonly string[]): Text {
+  return sentences.map((sentence) => (width, edit, paint) => {
+    const wrapped = render(withWholeCommands(`warning: ${sentence}`), width, edit);
+    return wrapped.replace('warning', (label) => paint('yellow', label));
+  });
+}
+
 /** Escapes control characters and direction overrides, which could manipulate the terminal or break a table. */
 export function printable(text: string): string {
   return text.replaceAll(/[\p{Cc}\p{Bidi_Control}]/gu, (character) => {
@@ -81,6 +94,28 @@ export function wrap(text: string, maxWidth: number): string[] {
     rest = rest.slice(rest[cut] === ' ' ? cut + 1 : cut);
   }
   return [...lines, rest.join('')];
+}
+
+/** A hint can end with a command that has no backticks. */
+const CLOSING_COMMAND = /(?<=: )(?:sudo|etcd-warden|etcdctl|kubectl|systemctl|mkdir|mount) .*/;
+/** Spaces inside backticks, and between a flag and its value, do not end a word. */
+const WORD = /(?:--[\w-]+ )?(?:`[^`]*`|[^ ])+/;
+const UNBREAKABLE = new RegExp(`${CLOSING_COMMAND.source}|${WORD.source}`, 'g');
+
+/** Breaks lines only between words. A command or a path that is too long gets its own line. */
+export function wrapAroundCommands(text: string, maxWidth: number): string[] {
+  const lines: string[] = [];
+  let lineStart = 0;
+  let lastEnd = 0;
+  for (const { 0: word, index } of text.matchAll(UNBREAKABLE)) {
+    const end = index + word.length;
+    if (lastEnd > lineStart && widthOf(text.slice(lineStart, end)) > maxWidth) {
+      lines.push(text.slice(lineStart, lastEnd));
+      lineStart = index;
+    }
+    lastEnd = end;
+  }
+  return [...lines, text.slice(lineStart)];
 }
 
 export function truncateTo(text: string, maxWidth: number): string {

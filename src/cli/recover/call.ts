@@ -230,15 +230,15 @@ export function resultOf(call: Subject, screen: Screen, { steps, warnings }: Pro
       next: next.map(stepJson),
       later: [...ending.later, ...ending.cleanUp].map(stepJson),
     },
-    // What is urgent comes last, where a terminal shows it.
+    // The result leads. What is urgent comes last, where a terminal shows it.
     text: [
       '',
-      laterText(ending),
       ending.summary,
       ending.details,
       ending.kept.length > 0 &&
         `the old data is in ${ending.kept.join(' and ')}, unencrypted: keep it for a few days, for \`recover --undo\``,
       labelled('warning', warnings),
+      laterText(ending),
       next.length > 0 && ['', 'what to do next:', briefStepsText(next)],
     ],
   };
@@ -246,7 +246,7 @@ export function resultOf(call: Subject, screen: Screen, { steps, warnings }: Pro
 
 function laterText({ later, laterSummary }: Ending): Text {
   if (later.length === 0) return undefined;
-  return laterSummary === undefined ? ['for later:', briefStepsText(later), ''] : [`for later: ${laterSummary}`, ''];
+  return laterSummary === undefined ? ['', 'for later:', briefStepsText(later)] : ['', `for later: ${laterSummary}`];
 }
 
 /** For a run that has nothing to do. */

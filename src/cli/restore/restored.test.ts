@@ -8,7 +8,7 @@ import { remainingSteps } from '../../restore/plan/remaining.ts';
 import type { HostState, InputAfterRestore, PlanInput, PlanTarget } from '../../restore/plan/types.ts';
 import type { Rollback } from '../../restore/rollback.ts';
 import { render } from '../output/text.ts';
-import { restoredText } from './restored.ts';
+import { restoredScreen } from './restored.ts';
 
 const NOW = new Date('2026-11-22T12:00:00.123Z');
 const ONE = 'm1=http://10.0.0.1:2380';
@@ -84,7 +84,8 @@ function screenOf(situation: Situation, rollbacks: readonly Partial<Rollback>[] 
     planInput: input,
     recover: isInPlace || situation.platform === 'plain' ? undefined : `etcd-warden recover ${PLANNED_ID}`,
   };
-  return render(restoredText(finished as unknown as FinishedRestore), SCREEN_COLUMNS);
+  const { text, closing } = restoredScreen(finished as unknown as FinishedRestore);
+  return render([text, closing], SCREEN_COLUMNS);
 }
 
 const SITUATIONS = (['plain', 'systemd', 'docker', 'kubeadm'] as const).flatMap((platform) =>

@@ -20,12 +20,13 @@ import { count } from '../../util/words.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { pick } from '../output/json.ts';
 import { briefStepsText, indentedCommands } from '../output/steps.ts';
-import { indented, labelled, type Text, verbatim } from '../output/text.ts';
+import { indented, type Text, verbatim, warningsText, withWholeCommands } from '../output/text.ts';
 import { narrow } from './plan-text.ts';
 
 const UNRECORDED = 'if a store has backups of the old cluster, accept the new one once it runs: `etcd-warden accept-cluster`';
 
-export function restoredText(finished: FinishedRestore): Text {
+/** The warnings precede the commands, which can fill a screen. */
+export function restoredScreen(finished: FinishedRestore): Record<'text' | 'closing', Text> {
   const { prepared, built, remaining, context } = finished;
   const { database, targets } = built;
   const { droppedAlarms, orphanedLeases, leftOutKeys = 0 } = database;
@@ -34,22 +35,18 @@ export function restoredText(finished: FinishedRestore): Text {
     dataText(database, prepared, context.now()),
     leftOutKeys > 0 && `left out ${count(leftOutKeys, 'key')}`,
     patroniLinesOf(database),
-    hasUncheckedValues(prepared.survivor?.valueCheck) && 'SOME VALUES CANNOT BE CHECKED: the note above lists their keys',
+    hasUncheckedValues(prepared.survivor?.valueCheck) && 'SOME VALUES CANNOT BE CHECKED: a note lists their keys',
     droppedAlarms > 0 && `cleared ${count(droppedAlarms, 'alarm')}`,
     orphanedLeases > 0 &&
       `${count(orphanedLeases, 'key')} had a lease that has ended since, and will expire ${ENDED_LEASE_TTL} s after the start`,
     loginLines(finished.logins),
     targets.map(oldDataText),
-    finished.isUnrecorded && UNRECORDED,
-    rollbackText(finished),
+    finished.isUnrecorded && withWholeCommands(UNRECORDED),
   ];
-  return [
-    headlineText(finished),
-    indented(details, 2),
-    labelled('warning', [...warnings, ...remaining.warnings]),
-    '',
-    narrow(nextStepsText(finished)),
-  ];
+  return {
+    text: [headlineText(finished), indented(details, 2), warningsText([...warnings, ...remaining.warnings])],
+    closing: [rollbackText(finished), '', narrow(nextStepsText(finished))],
+  };
 }
 
 type BuiltTarget = BuildResult['targets'][number];
@@ -178,8 +175,7 @@ function rollbackText({ prepared, rollbacks, remaining: { brief } }: FinishedRes
   // The StatefulSet plan takes the command from the log of the restore Job, as one line.
   const printed = (command: Command): Command => (brief === undefined ? lineOf(command) : command);
   const commands = around === undefined ? swaps.map(printed) : [around.stop, ...swaps, around.start];
-  return [
-    headingOf(around !== undefined, hasOtherHosts),
+  const details = [
     indentedCommands(commands, INDENT),
     'this deletes no data, but undoes a bump: restart the clients again',
     hasAuthentication(prepared) !== false && LOGINS_AFTER_ROLLBACK_NOTE,
@@ -188,6 +184,7 @@ function rollbackText({ prepared, rollbacks, remaining: { brief } }: FinishedRes
     hasOtherHosts && earlier.length > 0 && 'go back to the same cluster on all hosts',
     byMember.flat().some(({ builtBy }) => builtBy === 'recover') && 'after that, `etcd-warden recover --undo` goes back past the recovery',
   ];
+  return [headingOf(around !== undefined, hasOtherHosts), indented(details, 2)];
 }
 
 function headingOf(hasStopAndStart: boolean, hasOtherHosts: boolean): string {

@@ -64,7 +64,7 @@ const CODE_PRIORITY = ['permission-denied', 'login-failed', 'login-needs-quorum'
 function unreachableHint(errors: readonly WardenError[]): string {
   return isCutOff(errors)
     ? 'check the addresses in --endpoints or `endpoints`, DNS, routes and firewalls, and that the hosts are up; etcd itself may be healthy'
-    : 'check that etcd is running, and that --endpoints or `endpoints` in the configuration lists client addresses (port 2379), not peer addresses; after a restart, etcd serves clients only once a majority of the members are running';
+    : 'start etcd; it serves clients once a majority of the members are running. If it runs, check that --endpoints or `endpoints` lists client addresses (port 2379), not peer addresses';
 }
 
 /** Combines the failures of all endpoints into one error, with the code of the most informative failure. */

@@ -178,7 +178,7 @@ describe('progress output and interruption of a backup', () => {
     expect(code).toBe(130);
     expect(text.split('\r\u001b[K').every((state) => state.split('\r\n')[0]!.length < 80)).toBe(true);
     expect(text.replaceAll('\r\u001b[K', '<clear>')).toMatch(/<clear>(\^C)?SIGINT: stopping; press Ctrl-C again to exit immediately\r\n/);
-    expect(text.trimEnd()).toMatch(/error:\S* stopped by SIGINT\r\nhint: [^\n]*$/);
+    expect(text.trimEnd()).toMatch(/error:\S* stopped by SIGINT\r\nhint: [^]*temporary\s+files$/);
   });
 
   test('prints no progress for a short run without a terminal, and never with --quiet', async () => {

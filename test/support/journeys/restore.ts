@@ -81,7 +81,7 @@ async function typeRestore(world: World, host: Host, line: string, { interruptio
 /** Takes the way that goes furthest back. */
 export async function rollBack(world: World, screens: readonly Screen[]): Promise<void> {
   const ways = screens.map(({ host, text }) => {
-    const [stop, swap, start, ...earlierSwaps] = commandsIn(/^ +to roll back.*\n(?: .*\n)*/m.exec(text)?.[0] ?? '');
+    const [stop, swap, start, ...earlierSwaps] = commandsIn(/^to roll back.*\n(?: .*\n)*/m.exec(text)?.[0] ?? '');
     if (start === undefined) throw new Error(`the restore on ${host.name} has printed no way back:\n${text}`);
     return { host, stop: stop!, swap: earlierSwaps.at(-1) ?? swap!, start };
   });

@@ -79,6 +79,7 @@ export const definition = defineCommand({
   ],
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
+  leadsWithResult: () => true,
   createsStores: () => true,
   outputs: (_, { metricsFile, terminationMessage }) => ({ files: [metricsFile, terminationMessage] }),
   ignoresFlags: (_, { prune }) =>

@@ -50,6 +50,7 @@ export const definition = defineCommand({
   hasSideEffects: true,
   onlyReads: (_, { plan, preview }) => plan === true || preview === true,
   outputs: (_, { dataDir, walDir, check, plan, preview }) => ((check ?? plan ?? preview) ? {} : { directories: [dataDir, walDir] }),
+  leadsWithResult: (_, { check, plan, preview }) => (check ?? plan ?? preview) === undefined,
   stopsOnHangup: true,
   mayRestore: (_, { preview }) => preview !== true,
   ignoresFlags: (_, { check }) => (check === undefined ? undefined : { flags: NOT_FOR_CHECK, when: 'with --check' }),
