@@ -138,7 +138,7 @@ test("the parent of Debian's data directory is refused, and the hint names the r
 
 test('a restore warns if etcd could not enter the new directory', async () => {
   await host.sh(['chmod', '700', HOME]);
-  const screen = await type('etcd-warden restore --latest --data-dir other --replace');
+  const screen = (await type('etcd-warden restore --latest --data-dir other --replace')).replaceAll(/\s+/g, ' ');
   expect(screen).toContain(`its user may not enter ${HOME}`);
   expect(screen).toContain("etcd's data in /srv/restored was NOT REPLACED");
 });
