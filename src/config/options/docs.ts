@@ -78,7 +78,7 @@ Flags can come before or after the command, and \`--flag=true\` and \`--flag=fal
 | size | \`8GiB\` (powers of 1024), \`500MB\` (powers of 1000), or a number of bytes |
 | rate | a size per second: \`10MB/s\` or \`10MB\`; or in bits: \`80Mbit/s\`, \`80Mb/s\` or \`80Mbps\` |
 | cron | \`30 2 * * *\`: minute, hour, day of month, month, weekday; or \`off\`. Specify a day of month or a weekday, not both. \`@daily\`, \`@hourly\` and \`@every 6h\` work too, but not \`L\`, \`W\`, \`#\` and \`?\`. With six fields, the first is seconds, which is meant for tests |
-| zone | \`Europe/Berlin\`. If a clock change skips a fixed time, the job runs right after the change. If the time occurs twice, the job runs once |
+| zone | \`Europe/Berlin\`. If a clock change skips a fixed time, the job runs right after the change. If the time occurs twice, the job runs once. A CronJob instead skips or repeats that hour |
 | list | a YAML list, or \`a,b\`, also on several lines. A flag can be repeated |
 | path | relative to the directory of the configuration file; in flags and environment variables, relative to the working directory |
 | file | a path, or \`credential:NAME\` for a systemd credential (\`LoadCredential=\`) |
