@@ -23,7 +23,8 @@ import {
   NAMES_CLUSTER,
   COVERS_ALL_CLUSTERS,
 } from '../../flags.ts';
-import { hintLine, indented, type Text } from '../../output/text.ts';
+import { backupWarningsText } from '../../output/backup-warnings.ts';
+import { hintLine, indented, type Text, withWholeCommands } from '../../output/text.ts';
 import { printNote } from '../../output/terminal.ts';
 import { chosenCluster, requireStore } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
@@ -128,8 +129,9 @@ export const definition = defineCommand({
     const shortcomings = runShortcomingsOf(result, prune);
     if (metricsError !== undefined) shortcomings.push(explained(metricsError));
     if (shortcomings.length > 0) await reportFailure(shortcomings);
-    // Cron jobs usually discard standard output.
-    for (const reason of shortfallsOf(stored.result)) printNote(output, reason, 'warning');
+    // Cron jobs usually discard standard output. A terminal shows the shortfalls of the result.
+    const shown = output.terminal && !invocation.json ? shortfallsOf(result) : [];
+    for (const reason of shortfallsOf(stored.result)) if (!shown.includes(reason)) printNote(output, reason, 'warning');
     if (isSuccess(stored.result)) {
       const heartbeats = invocation.heartbeats ?? new HeartbeatRound([cluster]);
       const error = await heartbeats.reportSuccess(cluster, context.signal);
@@ -202,7 +204,9 @@ function inheritedKeysOf({ cluster, signed }: BackupResult, { config, entries }:
   };
 }
 
-export function backupText(result: BackupResult, inherited: InheritedKeys = {}): Text {
+const COPY_LATER = 'the daemon copies the backup to the other stores later; without a daemon, run `etcd-warden copy --missing`';
+
+export function backupText(result: BackupResult, inherited: InheritedKeys = {}, earlierWarnings: BackupResult['warnings'] = []): Text {
   const { id, cluster, outcome, revision, member, role, plainBytes, storedBytes, durationMs, newGeneration, suspect, kubernetes, takenBy } =
     result;
   // Missing keys are reported as warnings.
@@ -212,24 +216,21 @@ export function backupText(result: BackupResult, inherited: InheritedKeys = {}):
     proofText(result),
     result.stores.map(({ store, outcome: stored, error }) => [
       `${store}: ${stored === 'stored' ? 'stored and confirmed' : `FAILED: ${error?.message}`}`,
-      error?.hint !== undefined && `  ${hintLine(error.hint)}`,
+      error?.hint !== undefined && indented(withWholeCommands(hintLine(error.hint)), 2),
     ]),
     `${keyText('encrypted', result.encrypted, inherited.encryption)}, ${keyText('signed', result.signed, inherited.signing)}`,
     result.files !== undefined &&
       `${count(result.files.count, 'file or directory', 'files and directories')} from this host stored with the backup`,
     keys.length > 0 && `API server keys: ${describeNeeds({ ...kubernetes, keys }).join('; ')}`,
-    // The proof line already explains why there is no proof.
-    result.warnings
-      .filter(({ code }) => code !== 'unproved')
-      .map((each) => `${isShortfall(each) ? 'NOT AS CONFIGURED' : 'warning'}: ${each.message}`),
+    backupWarningsText(result.warnings, earlierWarnings),
     takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,
     newGeneration !== undefined && `a new generation of backups starts, apart from the earlier ones: ${newGeneration.reason}`,
     result.unaccepted !== undefined && [
-      `${result.unaccepted.message}. ${result.unaccepted.remedy}`,
-      'it is not accepted: `etcd-warden accept-cluster --dry-run` shows which writes it lacks',
+      withWholeCommands(`${result.unaccepted.message}. ${result.unaccepted.remedy}`),
+      withWholeCommands('it is not accepted: `etcd-warden accept-cluster --dry-run` shows which writes it lacks'),
     ],
     suspect !== undefined && `SUSPECT, so it is kept, but not restored by default: ${suspect}`,
-    outcome === 'partial' && 'the daemon copies the backup to the other stores later; without a daemon, run `etcd-warden copy --missing`',
+    outcome === 'partial' && withWholeCommands(COPY_LATER),
   ];
   return [`backup ${id} of ${clusterText(cluster)}: ${outcomeText(result)}`, indented(details, 2)];
 }
