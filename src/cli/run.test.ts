@@ -239,6 +239,15 @@ describe('help', () => {
     expect(Array.from(shown, ([, flag]) => flag)).toEqual(mainFlags);
   });
 
+  test.each([
+    ['help', '-h'],
+    ['help-backup', 'backup -h'],
+    ['help-init', 'init -h'],
+  ])('test/screens/%s.txt is what `%s` prints', async (name, line) => {
+    const { printed } = await call(line.split(' '), {}, 100);
+    await expect(`${printed.join('\n')}\n`).toMatchFileSnapshot(`../../test/screens/${name}.txt`);
+  });
+
   test('is wrapped at 40 columns, except for the examples', async () => {
     for (const args of [['--help'], ...COMMANDS.map(({ name }) => [name, '--help'])]) {
       const { printed } = await call(args, {}, 40);

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { afterEach, describe, expect, test } from 'vitest';
 import { rowsOf, SCREEN_COLUMNS, SCREEN_ROWS } from '../../../test/support/screen.ts';
+import { expectScreen } from '../../../test/support/screens.ts';
 import { noDifferences } from '../../inspect/diff.ts';
 import { RESOURCES } from '../../kubernetes/resources.ts';
 import { CONTROL_PLANE } from '../../platform/static-pods.ts';
@@ -166,3 +167,11 @@ test('the manual has the commands for new kubeadm hosts, which the result leaves
   const commands = newHostCommands({ here: 'this host', lost: ['NAME'], hasEndpoint: true }).flatMap((step) => step.commands);
   expect(manual).toContain(commands.join('\n    '));
 });
+
+test.each(['systemd', 'kubeadm'] as const)(
+  'a finished recovery on %s leads with its result, and ends with what is urgent',
+  async (platform) => {
+    const { after } = await screensOf({ platform, size: 3, source: 'disk' });
+    await expectScreen(`recover-finished-${platform}`, after.trimStart(), { lines: SCREEN_ROWS });
+  },
+);
