@@ -18,7 +18,7 @@ beforeAll(async () => {
   cluster = await startCluster({ minor: '3.6', members: 1 });
   // The stores are on the disk of this directory on every host.
   mkdirSync(at('etcd'));
-  const clusters = { main: { endpoints: cluster.endpoints, dataDir: at('etcd') } };
+  const clusters = { main: { endpoints: cluster.endpoints, dataDir: at('etcd'), retention: { keepWithin: '2d' } } };
   const stores = { disk: { type: 'local', path: at('backups') }, nas: { type: 'local', path: at('nas') } };
   writeFileSync(at('config.yaml'), JSON.stringify({ stateDir: at('state'), clusters, stores }));
   for (const key of ['/app/a', '/app/b']) await cluster.etcdctl(['put', key, 'blue']);
@@ -53,7 +53,7 @@ test('JSON has a repeated warning in full', async () => {
 });
 
 test('a warning about the flags follows the result, and follows an error', async () => {
-  expect((await run('backup --keep-last 3')).text).toMatch(/^backup [^]*\nwarning: --keep-last/);
+  expect((await run('backup --label a --label b')).text).toMatch(/^backup [^]*\nwarning: --label/);
   expect((await run(`restore ${at('none.db')} --data-dir a --data-dir b`)).text).toMatch(/^error: [^]*\nwarning: --data-dir/);
 });
 
@@ -86,11 +86,11 @@ test('a backup of a stopped etcd says to start it', async () => {
 });
 
 test('a restore leads with its result, and has its notes before its steps', async () => {
-  await expectRun(`restore --at 2100-01-01T00:00Z --platform plain --data-dir ${at('restored')}`, 'restore', { code: 0, lines: 16 });
+  await expectRun(`restore --at ${new Date().toISOString()} --platform plain --data-dir ${at('restored')}`, 'restore', { code: 0, lines: 16 });
 });
 
 test('a restore that replaces data shows its notes before the prompt', async () => {
-  const args = ['restore', '--at', '2100-01-01T00:00Z', '--data-dir', cluster.members[0]!.dataDir, '--replace'];
+  const args = ['restore', '--at', new Date().toISOString(), '--data-dir', cluster.members[0]!.dataDir, '--replace'];
   const { code, stderr } = await runInProcess(args, { env: environment(), ask: async () => false });
   expect([code, stderr]).toEqual([14, expect.stringMatching(/^lost [^]*^note: [^]*^error: not confirmed/m)]);
 });
