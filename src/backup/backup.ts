@@ -26,6 +26,8 @@ export interface BackupAndPruning {
   readonly prune?: PruneResult | Error;
   /** The age at which the newest backup becomes too old. */
   readonly maxAgeMs: number;
+  /** The warnings of the newest backup before this one. */
+  readonly earlierWarnings?: BackupResult['warnings'] | undefined;
 }
 
 /** @throws WardenError when no store has the backup. If only some have it, the outcome is `partial`. */
@@ -70,9 +72,10 @@ async function runToEnd(request: BackupRequest, stores: readonly Store[], contex
     ...ofNames,
     ...(request.caller === 'other-command' ? [] : ofIdentity),
   ]);
+  const finished = { result, maxAgeMs, earlierWarnings: run.listed?.backups.at(-1)?.manifest.warnings };
   // After a partial backup, an older complete one is still needed.
-  if (request.prune !== true || result.outcome !== 'complete') return { result, maxAgeMs };
-  return { result, maxAgeMs, prune: await prune(run, taken.catalog, stores, context) };
+  if (request.prune !== true || result.outcome !== 'complete') return finished;
+  return { ...finished, prune: await prune(run, taken.catalog, stores, context) };
 }
 
 /** @throws only when the signal aborts */

@@ -1,5 +1,4 @@
 import type { BackupAndPruning, BackupResult } from '../../../backup/backup.ts';
-import type { PruneResult } from '../../../backup/cleanup/prune.ts';
 import { acceptingNoQuorum, exitCodeOfBackup, isSuccess, runShortcomingsOf } from '../../../backup/shortcomings.ts';
 import type { BackupRequest } from '../../../backup/take/backup-run.ts';
 import { DEFAULT_FILE } from '../../../config/load/default-file.ts';
@@ -138,7 +137,7 @@ export const definition = defineCommand({
       if (error !== undefined) printNote(output, `the heartbeat failed: ${explained(error)}`);
     }
     await notify(taken);
-    return backupCommandResult({ ...result, loss }, prune, metricsError, invocation);
+    return backupCommandResult({ ...result, loss }, taken, metricsError, invocation);
   },
 });
 
@@ -169,7 +168,7 @@ function requestOf({ name }: ClusterConfig, { options }: BackupInvocation): Back
 
 function backupCommandResult(
   result: BackupResult & { readonly loss: LossAccount | undefined },
-  prune: PruneResult | Error | undefined,
+  { prune, earlierWarnings }: BackupAndPruning,
   metricsError: Error | undefined,
   { options, loaded }: BackupInvocation,
 ): CommandResult {
@@ -185,7 +184,7 @@ function backupCommandResult(
       metricsError: metricsError && errorDetails(metricsError),
     },
     text: [
-      backupText(result, inherited),
+      backupText(result, inherited, earlierWarnings),
       prune instanceof Error ? `  PRUNE FAILED: ${prune.message}` : prune && ['', pruneText(prune)],
       options.prune === true && prune === undefined && '  not pruned, because the new backup is not on every store',
     ],
