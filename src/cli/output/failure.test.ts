@@ -90,6 +90,7 @@ describe('in a terminal', () => {
   test.each([
     [`first run \`${command}\`, then retry`, `\`${command}\`,`],
     [`to copy them: ${command}`, command],
+    [command, `hint: ${command}`],
     [new Block('run it', ['run this:', '  for a in one two three; do echo $a; done']), '  for a in one two three; do echo $a; done'],
   ])('a command stays on one line: %s', (hint, line) => {
     expect(linesOf('no', hint)).toContain(line);

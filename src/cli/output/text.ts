@@ -97,7 +97,7 @@ export function wrap(text: string, maxWidth: number): string[] {
 }
 
 /** A hint can end with a command that has no backticks. */
-const CLOSING_COMMAND = /(?<=: )(?:sudo|etcd-warden|etcdctl|kubectl|systemctl|mkdir|mount) .*/;
+const CLOSING_COMMAND = /(?<=: )(?:sudo|etcd-warden|etcdctl|kubectl|systemctl|mkdir|mount(?= -)) .*/;
 /** Spaces inside backticks, and between a flag and its value, do not end a word. */
 const WORD = /(?:--[\w-]+ )?(?:`[^`]*`|[^ ])+/;
 const UNBREAKABLE = new RegExp(`${CLOSING_COMMAND.source}|${WORD.source}`, 'g');
@@ -107,9 +107,10 @@ export function wrapAroundCommands(text: string, maxWidth: number): string[] {
   const lines: string[] = [];
   let lineStart = 0;
   let lastEnd = 0;
-  for (const { 0: word, index } of text.matchAll(UNBREAKABLE)) {
+  for (const [position, { 0: word, index }] of [...text.matchAll(UNBREAKABLE)].entries()) {
     const end = index + word.length;
-    if (lastEnd > lineStart && widthOf(text.slice(lineStart, end)) > maxWidth) {
+    // The first word is a label, which gets no line of its own.
+    if (position > 1 && widthOf(text.slice(lineStart, end)) > maxWidth) {
       lines.push(text.slice(lineStart, lastEnd));
       lineStart = index;
     }

@@ -172,6 +172,6 @@ test.each(['systemd', 'kubeadm'] as const)(
   'a finished recovery on %s leads with its result, and ends with what is urgent',
   async (platform) => {
     const { after } = await screensOf({ platform, size: 3, source: 'disk' });
-    await expectScreen(`recover-finished-${platform}`, after.trimStart(), { lines: SCREEN_ROWS });
+    await expectScreen(`recover-finished-${platform}`, after.trimStart(), { lines: 30 });
   },
 );

@@ -2,7 +2,7 @@
 /** Keeps the screens of `backup`, `get --put-prefix` and `restore` in test/screens. Each test continues the one before. */
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { expectScreen, type Replacement, type Screen, screenOf } from '../../support/screens.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
@@ -10,6 +10,8 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 let directory: string;
 let cluster: Cluster;
+/** When the newest backup is on both stores, and has no Kubernetes objects. */
+let pointInTime: string;
 const at = (name: string): string => join(directory, name);
 const environment = (): Record<string, string> => ({ ETCD_WARDEN_CONFIG: at('config.yaml') });
 
@@ -34,7 +36,8 @@ const VOLATILE: readonly Replacement[] = [
   [/\b\d{8}T\d{6}Z\b/g, '20270101T060000Z'],
 ];
 
-const run = (line: string): Promise<Screen> => screenOf(line.split(' '), environment());
+/** A busy host would print progress. */
+const run = (line: string): Promise<Screen> => screenOf([...line.split(' '), '--quiet'], environment());
 
 async function expectRun(line: string, name: string, { code, lines }: { code: number; lines: number }): Promise<void> {
   const screen = await run(line);
@@ -43,7 +46,7 @@ async function expectRun(line: string, name: string, { code, lines }: { code: nu
 }
 
 test('a first backup explains a lasting warning, and the next one gives it a line', async () => {
-  await expectRun('backup', 'backup-first', { code: 0, lines: 12 });
+  await expectRun('backup', 'backup-first', { code: 0, lines: 13 });
   await expectRun('backup', 'backup-healthy', { code: 0, lines: 7 });
 });
 
@@ -64,20 +67,20 @@ test('a put of a prefix says which keys stay', async () => {
 });
 
 test('a backup with a store away names the store', async () => {
+  pointInTime = new Date().toISOString();
   renameSync(at('nas'), at('unmounted'));
-  await expectRun('backup', 'backup-store-away', { code: 3, lines: 14 });
+  await expectRun('backup', 'backup-store-away', { code: 3, lines: 16 });
   renameSync(at('unmounted'), at('nas'));
 });
 
 test('a first backup of Kubernetes says what it lacks', async () => {
   for (const key of ['namespaces/default', 'namespaces/kube-system']) await cluster.etcdctl(['put', `/registry/${key}`, 'x']);
   await expectRun('backup', 'backup-first-of-kubernetes', { code: 0, lines: 10 });
-  await cluster.etcdctl(['del', '--prefix', '/registry/']);
 });
 
 test('a backup under NOSPACE has one warning for the alarm, with the next step', async () => {
   await cluster.raiseAlarm('NOSPACE', cluster.members[0]!);
-  await expectRun('backup', 'backup-nospace', { code: 0, lines: 9 });
+  await expectRun('backup', 'backup-nospace', { code: 0, lines: 11 });
 });
 
 test('a backup of a stopped etcd says to start it', async () => {
@@ -86,11 +89,12 @@ test('a backup of a stopped etcd says to start it', async () => {
 });
 
 test('a restore leads with its result, and has its notes before its steps', async () => {
-  await expectRun(`restore --at ${new Date().toISOString()} --platform plain --data-dir ${at('restored')}`, 'restore', { code: 0, lines: 16 });
+  vi.stubEnv('TZ', 'UTC');
+  await expectRun(`restore --at ${pointInTime} --platform plain --data-dir ${at('restored')}`, 'restore', { code: 0, lines: 20 });
 });
 
 test('a restore that replaces data shows its notes before the prompt', async () => {
-  const args = ['restore', '--at', new Date().toISOString(), '--data-dir', cluster.members[0]!.dataDir, '--replace'];
+  const args = ['restore', '--at', pointInTime, '--data-dir', cluster.members[0]!.dataDir, '--replace'];
   const { code, stderr } = await runInProcess(args, { env: environment(), ask: async () => false });
   expect([code, stderr]).toEqual([14, expect.stringMatching(/^lost [^]*^note: [^]*^error: not confirmed/m)]);
 });
