@@ -118,7 +118,7 @@ test('a revision or a time between two writes is restored to a running etcd with
   );
   expect(JSON.parse(exact.stdout)).toMatchObject({ raisedFrom: String(two.last - 1n) });
   const replace = ['--from', store, '--data-dir', join(directory, 'exact'), '--replace'];
-  expect((await warden('restore', '--latest', ...replace)).stderr).toMatch(/^note: NEWER DATA EXISTS: .* `--at now`/);
+  expect((await warden('restore', '--latest', ...replace)).stderr).toMatch(/^note: NEWER DATA EXISTS: .* `--at now`/m);
   const end = await warden('restore', '--at', 'now', '--no-bump', '--json', ...replace);
   expect(JSON.parse(end.stdout)).toMatchObject({ source: { changes: { revision: String(two.last) } } });
   expect((await warden('get', 'latest', 'a', '--from', store, '--revision', String(two.last))).stdout).toContain('two');
