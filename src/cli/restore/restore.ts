@@ -8,13 +8,13 @@ import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
 import { lostText, showBeforeActing } from '../output/loss.ts';
 import { confirm } from '../output/prompt.ts';
-import { printNote } from '../output/terminal.ts';
+import { noteOf, printNote } from '../output/terminal.ts';
 import { readStatefulSetIfPlanned, withRestoreCall } from './call.ts';
 import { planFlagsOf } from './commands.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { explainInterruption } from './interruption.ts';
 import { searchOptionsOf } from './options.ts';
-import { restoredJson, restoredText } from './restored.ts';
+import { restoredJson, restoredScreen } from './restored.ts';
 
 export function restore(invocation: RestoreInvocation): Promise<CommandResult> {
   const { context, output } = invocation;
@@ -31,7 +31,7 @@ export function restore(invocation: RestoreInvocation): Promise<CommandResult> {
       const request = { options, inputs, settings, flags, search: searchOptionsOf(invocation), operator: operatorOf(invocation), swap };
       const finished = await runRestore(request, context);
       const exitCode = hasUncheckedValues(finished.prepared.survivor?.valueCheck) ? ERRORS.partial.exit : 0;
-      return { exitCode, json: restoredJson(finished), text: restoredText(finished) };
+      return { exitCode, json: restoredJson(finished), ...restoredScreen(finished) };
     });
   });
 }
@@ -46,7 +46,8 @@ function operatorOf(invocation: RestoreInvocation): Operator {
       if (!invocation.json) showBeforeActing(invocation, lostText(loss), loss);
       if (newer === undefined) return;
       const line = command('etcd-warden', 'restore', '--from-data-dir', newer.dataDir, '--data-dir', newer.dataDir, '--plan');
-      printNote(output, `NEWER DATA EXISTS: ${newer.why}. To restore that instead: \`${line}\``);
+      // Unlike other notes, it does not wait for the result.
+      output.err(noteOf(output, `NEWER DATA EXISTS: ${newer.why}. To restore that instead: \`${line}\``));
     },
     confirm: (old, source) => confirmReplacement(invocation, old, source),
   };
