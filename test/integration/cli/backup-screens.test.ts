@@ -31,7 +31,9 @@ afterAll(async () => {
 });
 
 const VOLATILE: readonly Replacement[] = [
-  [/\b(revisions?|to)\s+\d+\b(?!\s+(?:to|add|change)\b)/g, '$1 12'],
+  [/\brevision\s+\d+/g, 'revision 12'],
+  [/\bfrom\s+\d+\s+to\s+\d+/g, 'from 11 to 12'],
+  [/\bbumped\s+to\s+\d+/g, 'bumped to 1000000012'],
   [/\brestore-[0-9a-f]{24}\b/g, 'restore-d77adcc436d563a66cd2a107'],
   [/\b\d{8}T\d{6}Z\b/g, '20270101T060000Z'],
 ];

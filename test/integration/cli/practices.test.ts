@@ -71,8 +71,8 @@ test('space exceeded: one command makes the cluster accept writes again', async 
 test('a backup is taken and restored on every member', async () => {
   await expectRuns('backup');
   await Promise.all(cluster.members.map((member) => member.kill()));
-  const shown = example('restore 2026');
-  const command = localize(shown.command).replace(/ 2026\S+/, ' --latest');
+  const shown = example('restore 2027');
+  const command = localize(shown.command).replace(/ 2027\S+/, ' --latest');
   const [first] = cluster.members;
   const results = await Promise.all(
     cluster.members.map(({ name, dataDir }) => run(command.replace('--member m1', `--member ${name}`).replace(first!.dataDir, dataDir))),
