@@ -1,7 +1,6 @@
 /** Reads the values of listed keys on demand. Each read also fetches the values that will probably be needed next. */
 import { WardenError } from '../errors.ts';
 import { isTooLargeError } from '../etcd/error-causes.ts';
-import { keyText } from '../etcd/kv/keys-client.ts';
 import type { LiveRange } from '../etcd/kv/live-range.ts';
 import { fittingKeysOf } from '../etcd/kv/pages.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
@@ -25,7 +24,7 @@ const MAX_GAP_KEYS = 8;
 
 export class LiveValues {
   readonly #live: Pick<LiveRange, 'getAll'>;
-  /** The result of the last read, by `keyText`. */
+  /** The result of the last read, by the latin1 text of each key. */
   #values = new Map<string, Buffer>();
   /** Starts at one and doubles, so that a caller who needs few values loads few. */
   #groupSize = 1;
@@ -37,8 +36,9 @@ export class LiveValues {
 
   async read(listing: Listing, index: number, signal: AbortSignal): Promise<Buffer> {
     const { key } = listing.records[index]!;
-    if (!this.#values.has(keyText(key))) await this.#readAhead(listing, index, signal);
-    const value = this.#values.get(keyText(key));
+    const name = key.toString('latin1');
+    if (!this.#values.has(name)) await this.#readAhead(listing, index, signal);
+    const value = this.#values.get(name);
     if (value !== undefined) return value;
     throw new WardenError('etcd-failed', `the cluster listed ${displayKey(key)}, but did not return it at the same revision`);
   }
@@ -63,7 +63,7 @@ export class LiveValues {
     const untilStopped = AbortSignal.any([signal, stopped.signal]);
     const requests = runs.map(({ first, last }) => this.#live.getAll(records[first]!.key, records[last]!.key, untilStopped));
     const found = (await Promise.all(requests).finally(() => stopped.abort())).flat();
-    this.#values = new Map(found.map(({ key, value }) => [keyText(key), value]));
+    this.#values = new Map(found.map(({ key, value }) => [key.toString('latin1'), value]));
     if (found.length > 0) this.#groupSize = Math.min(2 * this.#groupSize, fittingKeysOf([...this.#values.values()]));
   }
 }
