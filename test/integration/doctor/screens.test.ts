@@ -21,7 +21,7 @@ import { temporaryDirectory } from '../../support/watchdog.ts';
 const LINES = 30;
 /** The leader, the fullest member and the figures differ from run to run. */
 const VOLATILE: readonly Replacement[] = [
-  [/\bleader m\d\b/g, 'leader m1'],
+  [/\b(leader|matches) m\d\b/g, '$1 m1'],
   [/^(m1 +http\S+ +)follower/gm, '$1leader  '],
   [/^(m[23] +http\S+ +)leader {2}/gm, '$1follower'],
   [/;\s+(?:\S+\s+ago\s+)?the\s+largest\s+prefix\s+\w+\s+\S+/g, ''],
@@ -150,13 +150,15 @@ test('just after a recovery, and after the backup that it advises', async () => 
 });
 
 test('with a daemon', async () => {
-  await using _daemon = await startDaemon(settingsOf());
+  await using daemon = await startDaemon(settingsOf());
   let text = '';
   const isIdle = async (): Promise<boolean> => {
     ({ text } = await warden('status'));
     return /^daemon: .* pid \d+/m.test(text) && !text.includes('cluster lock');
   };
   await until(isIdle, () => text, { everyMs: 500 });
+  // It resigns then, so the next screens do not depend on its lease.
+  await daemon.stop();
   await expectScreen('status-daemon', text, { lines: LINES, replace: VOLATILE });
 });
 
@@ -168,5 +170,9 @@ test('Kubernetes after its first backup', async () => {
 
 test('NOSPACE', async () => {
   await cluster.exhaustQuota('history');
-  await expectScreens('nospace', { status: 1, doctor: 15 }, [[/\((?:m\d(?:, )?)+\)|(?<=database of )m\d(?:, m\d)*/g, 'm1']]);
+  await expectScreens('nospace', { status: 1, doctor: 15 }, [
+    [/(?<=active \(|database of )m\d(?:, m\d)*/g, 'm1'],
+    // The live keys are counted only briefly, so a busy host may lack these lines.
+    [/^(?:[\d.]+ \w+ are in use|writes:)[^]*?\n(?=\n)/gm, ''],
+  ]);
 });
