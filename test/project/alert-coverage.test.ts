@@ -22,7 +22,7 @@ const EXPORTERS = ['daemon/daemon.ts', 'daemon/child-main.ts', 'cli/backup-metri
 const LOADED = loadableFrom(readSources(join(ROOT, 'src')), EXPORTERS, MANUAL_CHECKS);
 
 /** Elsewhere, a code is only looked up, or is a warning of a command. */
-const MAKES_FINDINGS = /^(?:daemon|doctor(?!\/advice|\/problems)|backup\/inventory|catalog|format|etcd\/log|maintenance)\//;
+const MAKES_FINDINGS = /^(?:daemon|doctor(?!\/advice|\/problems|\/urgency)|backup\/inventory|catalog|format|etcd\/log|maintenance)\//;
 /** It lists the codes of warnings, some of which are findings too, and finds none. */
 const WARNING_TABLE = 'format/backup-warnings.ts';
 const FINDERS = LOADED.filter(({ path }) => MAKES_FINDINGS.test(path) && path !== WARNING_TABLE);
