@@ -16,7 +16,6 @@ import { sidecarPodOf } from '../platform/sidecar.ts';
 import { type WalRetention, walRetentionOf } from '../platform/wal-retention.ts';
 import { codesNeeding, type FindingCode } from '../telemetry/findings/findings.ts';
 import { memberText } from '../util/names.ts';
-import { count } from '../util/words.ts';
 
 type Owner = Pick<MemberDisk, 'member' | 'retention'>;
 type Space = Pick<MemberDisk, 'freeBytes' | 'capacityBytes' | 'freeInodes'> & { readonly device: number };
