@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createHash } from 'node:crypto';
 import { afterAll, describe, expect, test } from 'vitest';
-import { keyOfData } from '../../../../test/support/backups/backups.ts';
+import { keyOfData, seedCheck } from '../../../../test/support/backups/backups.ts';
 import type { ManifestFields } from '../../../../test/support/backups/manifests.ts';
 import { inMemory } from '../../../../test/support/database/bolt-file.ts';
 import { type EncodedSnapshot, encodedSnapshot, seedSnapshot } from '../../../../test/support/database/encoded-snapshot.ts';
@@ -28,6 +28,7 @@ afterAll(() => rmSync(root, { recursive: true }));
 
 const { signal } = new AbortController();
 const CLUSTER = newCluster(parseInitialCluster('m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380'), 'token');
+const ID = '20261122T100000000Z-aaaaaa';
 const NOW = new Date('2026-11-23T10:00:00.000Z');
 const BUMPED: Content = { ...FULL_CONTENT, bump: 'auto' };
 
@@ -38,19 +39,20 @@ async function scanOf({ plain }: EncodedSnapshot): Promise<RecordedScan> {
   return recordScan(await scan.finish(inMemory(plain), signal), signal);
 }
 
-function storeWith(snapshot: EncodedSnapshot, fields: ManifestFields): MemoryStore {
-  const store = memoryStore('local');
-  seedSnapshot([store], snapshot, { id: '20261122T100000000Z-aaaaaa', time: '2026-11-22T10:00:00.000Z', leases: 0, ...fields });
+function storeWith(snapshot: EncodedSnapshot, fields: ManifestFields, name = 'local'): MemoryStore {
+  const store = memoryStore(name);
+  seedSnapshot([store], snapshot, { id: ID, time: '2026-11-22T10:00:00.000Z', leases: 0, ...fields });
   return store;
 }
 
 /** Opens the backup, searches its keys and builds a member, as `restore` does. */
-async function restore(store: MemoryStore, given: Content = BUMPED, directory = mkdtempSync(join(root, 'case-'))) {
+async function restore(from: MemoryStore | MemoryStore[], given: Content = BUMPED, directory = mkdtempSync(join(root, 'case-'))) {
   const messages: string[] = [];
   const progress = ({ message = '' }: ProgressEvent): void => void messages.push(message);
   const context = { ...restoreContext(), progress, now: () => NOW, config: { stateDir: root, clusters: {} } } as unknown as JobContext;
-  const catalog = await readCatalog([store], 'prod', { signal });
-  const inputs: RestoreInputs = { stores: [store], catalog, identities: undefined, access: undefined };
+  const stores = [from].flat();
+  const catalog = await readCatalog(stores, 'prod', { signal });
+  const inputs: RestoreInputs = { stores, catalog, identities: undefined, access: undefined };
   const options = {
     source: { reference: catalog.backups[0]!.id },
     purpose: { kind: 'restore' },
@@ -140,6 +142,23 @@ describe('a backup with a recorded scan', async () => {
     ['is rewritten', {}, { ...BUMPED, defragmented: true }],
   ])('is scanned again if it %s', async (_what, fields, content) => {
     expect(await restore(storeWith(snapshot, { scan, ...fields }), content)).toMatchObject({ hasScanned: true });
+  });
+
+  test.each(['verify', 'drill'] as const)('is scanned and searched again after a failed %s on any store', async (kind) => {
+    const stores = ['local', 'nas'].map((name) => storeWith(snapshot, { scan, stores: ['local', 'nas'] }, name));
+    expect(await restore(stores)).toMatchObject({ hasScanned: false, hasSearched: false });
+    seedCheck([stores[1]!], { id: ID, kind, store: 'nas', outcome: 'failed' });
+    expect(await restore(stores)).toMatchObject({ hasScanned: true, hasSearched: true });
+  });
+
+  test('is scanned and searched again if its stores have different manifests', async () => {
+    const edited = storeWith(snapshot, { scan: { ...scan, bumpedHash: 1 }, stores: ['local', 'nas'] });
+    const intact = storeWith(snapshot, { scan, stores: ['local', 'nas'] }, 'nas');
+    expect(await restore([edited, intact])).toMatchObject({
+      hasScanned: true,
+      hasSearched: true,
+      result: { database: { hash: scan.bumpedHash } },
+    });
   });
 
   test('is still searched for the keys of its leases', async () => {

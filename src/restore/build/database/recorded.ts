@@ -13,8 +13,12 @@ import { bumpedRevision } from './revision-bump.ts';
 import { compareWithManifest, type PlainFile, sinkOf } from './verified.ts';
 
 /** @returns undefined if the records of this backup must be scanned again */
-export function trustedScanOf({ manifest, proof, suspect }: Backup): RecordedScan | undefined {
-  return suspect === undefined && provesFile(proof, manifest) ? manifest.scan : undefined;
+export function trustedScanOf({ manifest, proof, copies, drills }: Backup): RecordedScan | undefined {
+  // No copy is verified if the backup is suspect, or the stores have different manifests.
+  const isVerified = copies.some(({ verified }) => verified);
+  // A failure on one store may be due to the manifest or the records, which all stores share.
+  const hasFailed = [...copies.map(({ check }) => check), ...drills].some((check) => check?.outcome === 'failed');
+  return isVerified && !hasFailed && provesFile(proof, manifest) ? manifest.scan : undefined;
 }
 
 /** @returns the stats of an unfiltered copy; undefined if only a scan can find them */
