@@ -37,6 +37,19 @@ test('the status page gets the address of the runbooks, also without the alerts'
   expect(JSON.stringify(manifests.filter(({ kind }) => kind === 'ConfigMap'))).toContain('runbookUrl: https://wiki.example/docs\\n');
 });
 
+test.each([
+  ['a pinned tag, which may lack the option', 'https://wiki.example/docs', { tag: '3.0.0' }],
+  ['a pinned digest', 'https://wiki.example/docs', { digest: `sha256:${'0'.repeat(64)}` }],
+  ['an address with a query, which the daemon refuses', 'https://wiki.example/page?title=etcd', {}],
+  ['an address without a scheme', 'wiki.example/docs', {}],
+])('only the alerts get the address of the runbooks with %s', async (_, runbookUrl, image) => {
+  const monitoring = { prometheusRule: { enabled: true, runbookUrl } };
+  const { manifests } = await render({ mode: 'deployment', config: { clusters, stores }, monitoring, image });
+  const textOf = (wanted: string): string => JSON.stringify(manifests.filter(({ kind }) => kind === wanted));
+  expect(textOf('ConfigMap')).not.toContain('runbookUrl');
+  expect(textOf('PrometheusRule')).toContain(runbookUrl);
+});
+
 test('alertLabels fill only the labels that an alert lacks, so that no two alerts collide', async () => {
   const team = 'a "b" {{ $value }}';
   const groups = await renderGroups('deployment', {

@@ -73,7 +73,12 @@
 {{- if ne $mode "cronjob" -}}
   {{- $everywhere := or (ne $mode "control-plane") .Values.monitoring.serviceMonitor.enabled -}}
   {{- $_ := set $defaults "http" (dict "listen" ($everywhere | ternary "0.0.0.0:9378" "127.0.0.1:9378")) -}}
-  {{- with include "etcd-warden.runbookUrl" . }}{{ $_ := set $defaults.http "runbookUrl" . }}{{ end -}}
+  {{- /* The daemon would not start with an option that a pinned image lacks, or with an address that only the alerts accept. */ -}}
+  {{- $manual := include "etcd-warden.runbookUrl" . -}}
+  {{- $isPinned := or .Values.image.tag .Values.image.digest -}}
+  {{- if and (not $isPinned) (regexMatch "^https?://[A-Za-z0-9.-]+(:[0-9]+)?(/[^?#\\s]*)?$" $manual) -}}
+    {{- $_ := set $defaults.http "runbookUrl" $manual -}}
+  {{- end -}}
   {{- /* This must be shorter than terminationGracePeriodSeconds. */ -}}
   {{- $_ := set $defaults "daemon" (dict "grace" "20s") -}}
 {{- end -}}
