@@ -50,8 +50,7 @@ function problemItem(problem: Problem, { id: listId, runbookUrl, level }: Proble
 
 function accountOf({ causes, effects, steps }: Problem, runbookUrl: string | undefined): Html {
   return html`${causes.map((cause) => html`<p class="measured">${prose(sentenceOf(cause), runbookUrl)}</p>`)}
-  ${effects.length > 0 && html`<p class="why">As a result, ${prose(effects.join('; '), runbookUrl)}.</p>`}
-  ${stepList(steps, runbookUrl, 'brief')}`;
+  ${effects.length > 0 && html`<p class="why">Also, ${prose(effects.join('; '), runbookUrl)}.</p>`} ${stepList(steps, runbookUrl, 'brief')}`;
 }
 
 /** Has what the findings say beyond the first screen. */

@@ -107,7 +107,7 @@ describe('a problem', () => {
       'Nothing listens',
       'systemctl start etcd',
     ]);
-    expect(text).toContain('As a result, the last backup failed.');
+    expect(text).toContain('Also, the last backup failed.');
     expect(text).toContain('Details, and the steps if it cannot be started');
     expect(renderPage(modelOf([stopped])).replaceAll(/<[^>]*>/g, '')).toMatch(/connection refused.*etcd-warden recover/s);
   });
@@ -115,7 +115,7 @@ describe('a problem', () => {
   test('keeps a loss on the first screen', () => {
     const old: Finding = { code: 'too-old', measured: 'the newest backup is 9h old' };
     const text = firstScreenOf({ ...stopped, protection: 'exposed', findings: [outage, old] });
-    expect(text).toMatch(/prod is not protected Cannot reach etcd from here\..*As a result, the newest backup is 9h old\./);
+    expect(text).toMatch(/prod is not protected Cannot reach etcd from here\..*Also, the newest backup is 9h old\./);
   });
 
   test('of a store that three clusters share appears once, and advises no backup', () => {
