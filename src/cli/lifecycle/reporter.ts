@@ -44,7 +44,9 @@ export class Reporter {
     const holdsNotes = !request.json && request.definition.leadsWithResult?.(request.args, request.options) === true;
     this.#heldNotes = holdsNotes ? [] : undefined;
     const hasLog = logger !== silentLogger;
-    const commandLogger = hasLog ? logger : notableLogger((message) => this.#noteWithFlags(message, 'warning'));
+    // These explain a wait, such as a stalled upload, so they do not wait for the result.
+    const warnAtOnce = (message: string): void => this.progress.note(noteOf(request.output, suggestions.addFlags(message), 'warning'));
+    const commandLogger = hasLog ? logger : notableLogger(warnAtOnce);
     const onCreated = (path: string): void => void this.#created.add(`created the store directory ${path}`);
     this.logger = request.isDaemon ? logger : observeCreatedStores(commandLogger, onCreated);
     this.suggestions = suggestions;

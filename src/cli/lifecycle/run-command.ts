@@ -45,6 +45,9 @@ export async function runCommand(request: CommandRequest, onEarlyFailure: (error
 
   const stop = stopOnSignals((name) => reporter.reportSignal(name));
   if (definition.stopsOnHangup === true) stop.includeHangup();
+  // A crash must not swallow the notes that wait for the result.
+  const releaseNotes = (): void => reporter.releaseNotes();
+  process.on('exit', releaseNotes);
   try {
     if (definition.changesEtcd?.(request.args, request.options) === true)
       await (await import('./target.ts')).reportTarget(request, config.loaded, reporter, stop.signal);
@@ -58,6 +61,7 @@ export async function runCommand(request: CommandRequest, onEarlyFailure: (error
   } catch (error) {
     return reporter.reportFailure(await withFileHint(causeOf(error, stop.signal), request));
   } finally {
+    process.off('exit', releaseNotes);
     stop.remove();
     setRefusalPolicy('wait');
   }
