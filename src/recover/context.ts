@@ -13,6 +13,8 @@ export interface RecoverContext extends JobContext {
   readonly print: (text: string) => void;
   /** How long to wait for the operator and for other hosts. */
   readonly waitMs: number;
+  /** There is neither a terminal nor a timeout, so nothing waits for the operator. */
+  readonly isUnattended?: boolean;
 }
 
 /** Returns a context in which all work on the cluster uses these settings. */

@@ -33,7 +33,7 @@ import { joinOrder } from './decide/order.ts';
 import type { GatheredFacts, JoinDecision, OldMember, Target } from './decide/types.ts';
 import { checkHost, withHostOf } from './host/local-member.ts';
 import { locateOldData } from './host/old-data.ts';
-import { checkJoinEdits, managerOf, serviceOf } from './host/service.ts';
+import { checkJoinEdits, managerOf, serviceOf, stopIfRestarted } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { type JoinJournal, type SavedJournal, saveJournal } from './journal.ts';
 import { readForeignData, readUnexpectedData } from './loss.ts';
@@ -185,6 +185,8 @@ async function waitForSuccessor(journal: JoinJournal, context: RecoverContext): 
   const disk = await inspectDisk(member, signal);
   if (disk !== undefined && disk.unfit !== true) journal.survivor = formatSurvivorArg(disk, member.dataDir);
   return poll({ timeoutMs: waitMs, intervalMs: POLL_MS, signal }, async ({ attempt, isOverdue }) => {
+    // Old members that come back can form a quorum, and the recovery waits until they have stopped.
+    await stopIfRestarted(member, context);
     const target = await readTargetAgain(journal, context);
     if (target.kind === 'barred') throw target.refusal;
     if (target.kind === 'successor') return [`${target.origin.host} has recovered the cluster`];

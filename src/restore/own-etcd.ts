@@ -75,7 +75,7 @@ export async function identifyOwnEtcd(request: Request, context: Context, root =
 }
 
 /** Whether an unrelated etcd on this host can have the same name and peer URLs, from which the IDs are derived. */
-async function hasAmbiguousIdentity(
+export async function hasAmbiguousIdentity(
   { platform, container, pid, effective }: EtcdInstance,
   signal: AbortSignal,
   root: string,

@@ -111,6 +111,47 @@ describe('under Compose', () => {
   });
 });
 
+describe('beside systemd', () => {
+  const LATEST = ['--latest', '--from', '/var/backups/run'];
+  const run = (options: string): string =>
+    `docker run ${options} --name run -p 3379:2379 -v /var/srv/run:/etcd etcd ${ETCD_BY_FLAGS.command.replace('//etcd:2379', `//${host.address}:3379`)}`;
+  const etcdctl = async (args: string): Promise<string> => (await host.sh(`docker exec run etcdctl ${args}`).catch(() => '')).trim();
+
+  test('the operator stops and starts a container with --rm, and --undo works after it has lost that flag', async () => {
+    const handsWith = (options: string): Hands => ({ stop: () => host.sh('docker rm --force run'), start: () => host.sh(run(options)) });
+    await host.sh(run('--detach --rm'));
+    await expect.poll(() => etcdctl('put key saved'), WAIT).toBe('OK');
+    await host.sh(`etcd-warden backup --endpoints ${host.address}:3379 --to ${LATEST[2]}`);
+    await etcdctl('put key newest');
+
+    expect(await operate(host, LATEST, handsWith('--detach'))).toMatch(/YOUR TURN: stop.*YOUR TURN: start.*RECOVERED/);
+    expect(await etcdctl(GET)).toBe('saved');
+    await operate(host, ['--undo', ...LATEST.slice(1)], handsWith('--detach'));
+    await expect.poll(() => etcdctl(GET), WAIT).toBe('newest');
+  });
+
+  test('a process that takes over the data of the container is noticed, and nothing waits without a terminal', async () => {
+    await host.sh('systemd-run --unit keeper flock /var/srv/run/member/snap/db sleep 600');
+    expect(await recover(host, LATEST, { code: 1 })).toMatch(/was not stopped within 10s.*--timeout/);
+    await host.sh('systemctl stop keeper');
+    await recover(host, ['--undo', ...LATEST.slice(1)]);
+    await expect.poll(() => etcdctl(GET), WAIT).toBe('newest');
+  });
+
+  test("the backup of a container that has lost its data does not go to the host's own etcd", async () => {
+    await host.sh(`
+      docker cp run:/usr/local/bin/etcd /var/srv/etcd-binary; install -D /var/srv/etcd-binary /var/srv/bin/etcd
+      docker stop run; rm -r /var/srv/run/member /var/lib/etcd-warden-recover
+      printf '[Service]\\nType=notify\\nExecStart=/var/srv/bin/etcd --name own --data-dir /var/srv/own --initial-advertise-peer-urls http://${host.address}:2380\\n' >/etc/systemd/system/etcd.service
+      systemctl daemon-reload; systemctl start etcd`);
+    expect(await recover(host, [...LATEST, '--dry-run'], { code: 14 })).toContain('several etcd instances');
+    await host.sh('docker rm run');
+    expect(await recover(host, [...LATEST, '--platform', 'docker'], { code: 14 })).toContain('does not fit --platform');
+  });
+
+  afterAll(() => host.sh('docker rm --force run; systemctl stop etcd; rm -f /etc/systemd/system/etcd.service; systemctl daemon-reload'));
+});
+
 describe('on two hosts with TLS', () => {
   const FROM = ['--from', '/var/backups/etcd'];
   let d2: SystemdHost;

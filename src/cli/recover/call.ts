@@ -341,6 +341,11 @@ export async function withReachableStores(
   });
 }
 
+/** A dry run waits for nobody. */
+export function hasOperator({ options, context }: RecoverInvocation): boolean {
+  return options.timeout !== undefined || options.dryRun === true || terminalInput(context.signal) !== undefined;
+}
+
 export async function openContext(invocation: RecoverInvocation, settings: ClusterConfig, backups: Backups): Promise<RecoverContext> {
   const { context, output } = invocation;
   const cluster = { ...settings, backup: { ...settings.backup, stores: backups.stores.map(({ name }) => name) } };
@@ -349,5 +354,6 @@ export async function openContext(invocation: RecoverInvocation, settings: Clust
     inputs: { ...backups, identities: await loadIdentities(settings), access: accessOf(cluster), rerun: rerunWithSource(invocation) },
     print: (text) => output.err(render(verbatim(text), output.errWidth)),
     waitMs: durationOption(invocation, 'timeout', 1) ?? DEFAULT_WAIT_MS,
+    isUnattended: !hasOperator(invocation),
   };
 }

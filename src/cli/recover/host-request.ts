@@ -7,15 +7,9 @@ import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import type { ListedMember } from '../../etcd/types.ts';
 import type { HostRequest } from '../../recover/run/host.ts';
 import { readMembersOf } from '../../recover/situation.ts';
-import { terminalInput } from '../output/prompt.ts';
 import { parseRestoreOptions } from '../restore/options.ts';
-import { asRestore, type Backups, openContext } from './call.ts';
+import { asRestore, type Backups, hasOperator, openContext } from './call.ts';
 import type { RecoverInvocation } from './flags.ts';
-
-/** A dry run waits for nobody. */
-export function hasOperator({ options, context }: RecoverInvocation): boolean {
-  return options.timeout !== undefined || options.dryRun === true || terminalInput(context.signal) !== undefined;
-}
 
 export function hostRequestOf(invocation: RecoverInvocation, settings: ClusterConfig, backups: Backups): HostRequest {
   const { options, loaded } = invocation;
@@ -60,6 +54,7 @@ export function hostRequestOf(invocation: RecoverInvocation, settings: ClusterCo
       isPlain: platform === 'plain',
       isUndo: options.undo === true,
     },
+    isDocker: platform === 'docker',
     hasOperator: hasOperator(invocation),
     mayBuildControlPlane: options.join === undefined && (platform === 'auto' || platform === 'kubeadm'),
     settings,

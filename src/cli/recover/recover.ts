@@ -36,6 +36,7 @@ import {
   type Call,
   clusterJson,
   confirmScreen,
+  hasOperator,
   healthyResult,
   ignoreHangup,
   membersText,
@@ -50,7 +51,7 @@ import {
   withReachableStores,
 } from './call.ts';
 import type { RecoverInvocation } from './flags.ts';
-import { hasOperator, hostRequestOf } from './host-request.ts';
+import { hostRequestOf } from './host-request.ts';
 import { planRecovery } from './plan.ts';
 import { healthJson, healthText, rebuild, requestOf, resume } from './rebuild.ts';
 

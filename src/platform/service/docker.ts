@@ -50,9 +50,10 @@ export function containerService(name: string, etcd: OperatedEtcd, operator: Ope
     release: (signal) => release(name, signal),
     async stop(signal) {
       await hold(name, signal);
-      if (await isRunning()) await docker(['stop', '-t', String(STOP_SECONDS)], name, signal);
-      // Another container, or a process of the host, may use the same data.
-      if (await process.isStarted(signal)) await process.stop(signal);
+      const wasRunning = await isRunning();
+      if (wasRunning) await docker(['stop', '-t', String(STOP_SECONDS)], name, signal);
+      // A unit may start it again. Another container, or a process of the host, may use the same data.
+      if (wasRunning || (await process.isStarted(signal))) await process.stop(signal);
     },
     async start(signal, changes = []) {
       const container = await findContainer(name);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { readLaunch } from '../instances/launch.ts';
+import { readLaunch, unknownLaunch } from '../instances/launch.ts';
 import { missingChangesOf, type OperatedEtcd, startRequestOf, withoutSecrets } from './operator.ts';
 import { joinChanges } from './settings-text.ts';
 
@@ -30,6 +30,11 @@ describe('the request to start a joining member', () => {
   test('names its settings even if the last process had them', async () => {
     const launch = await launchOf([`--initial-cluster=${CLUSTER}`, '--initial-cluster-state=existing']);
     expect(joinRequestOf(launch)).toContain(`    --initial-cluster=${CLUSTER}\n    --initial-cluster-state=existing\n`);
+  });
+
+  test('does not insist on flags for an etcd that has exited', async () => {
+    expect(joinRequestOf({ ...unknownLaunch('etcd does not run'), dataDir: '/data' })).toContain('configuration file or ETCD_ variables');
+    expect(joinRequestOf(await launchOf([]))).not.toContain('configuration file');
   });
 
   test('keeps variables as variables, because etcd rejects a setting in both forms', async () => {

@@ -19,6 +19,8 @@ export interface Operator extends Pick<JobContext, 'progress'> {
   readonly print: (text: string) => void;
   /** How long each action may take. */
   readonly waitMs: number;
+  /** Nobody reads the requests. */
+  readonly isUnattended?: boolean;
 }
 
 export interface OperatedEtcd {
@@ -26,6 +28,8 @@ export interface OperatedEtcd {
   readonly label: string;
   /** Its last known settings, from {@link withoutSecrets}. A stopped process shows none. */
   readonly launch: Launch & { readonly dataDir: string };
+  /** Then a process of the host with the same addresses is another etcd. */
+  readonly hasOwnNetwork?: boolean;
   /** Tells the operator how to apply settings to a container. */
   readonly startAdvice?: string;
 }
@@ -33,6 +37,8 @@ export interface OperatedEtcd {
 const POLL_MS = 250;
 /** Supervisors restart a process after a second or two. */
 const RESTART_WATCH_MS = 3_000;
+/** Enough for a process that is exiting, or only reads the data. */
+const UNATTENDED_WAIT_MS = 10_000;
 
 export function operatorService(etcd: OperatedEtcd, operator: Operator): EtcdService {
   const isStarted = async (signal: AbortSignal): Promise<boolean> =>
@@ -65,9 +71,10 @@ function directoriesOf({ launch }: OperatedEtcd): string[] {
 }
 
 /** Also finds this member if it was started on another directory, as from another working directory. */
-async function findProcess({ launch }: OperatedEtcd, signal: AbortSignal): Promise<EtcdProcess | undefined> {
+async function findProcess({ launch, hasOwnNetwork }: OperatedEtcd, signal: AbortSignal): Promise<EtcdProcess | undefined> {
   const processes = await readEtcdProcesses(await listProcesses('/', signal), '/');
   for (const each of processes) if (await haveSameDirectories({ ...each.launch, walDir: launch.walDir }, launch, '/')) return each;
+  if (hasOwnNetwork === true) return undefined;
   for (const each of processes) if (hasSameAddresses(each.launch, launch) && !(await isInOtherNetwork(each.pid, '/'))) return each;
   return undefined;
 }
@@ -99,10 +106,12 @@ async function waitUntilStopped(etcd: OperatedEtcd, operator: Operator, signal: 
 async function waitFor(
   action: 'stop' | 'start',
   { label }: OperatedEtcd,
-  { waitMs, progress }: Operator,
+  { waitMs: givenMs, progress, isUnattended = false }: Operator,
   signal: AbortSignal,
   isDone: () => Promise<boolean>,
 ): Promise<void> {
+  const waitMs = isUnattended ? UNATTENDED_WAIT_MS : givenMs;
+  const hint = isUnattended ? 'that takes an operator: use a terminal, or add --timeout to wait without one' : undefined;
   const timeoutMs = waitMs + RESTART_WATCH_MS;
   const state = { stop: 'stays stopped', start: 'is started' }[action];
   return poll({ timeoutMs, intervalMs: POLL_MS, signal }, async ({ isOverdue }) => {
@@ -111,6 +120,7 @@ async function waitFor(
       throw new WardenError(
         'timeout',
         `${label} was not ${action === 'stop' ? 'stopped' : 'started'} within ${formatDurationShort(waitMs)}`,
+        { hint },
       );
     progress({ step: `${action}-etcd`, message: `waiting until ${label} ${state}` });
     return AGAIN;
@@ -154,8 +164,13 @@ export function startRequestOf({ launch, startAdvice }: OperatedEtcd, changes: r
   const without = removed.length === 0 ? '' : `, without ${removed.map(({ flag }) => flag).join(' and ')}`;
   const request = `YOUR TURN: start etcd on ${pathsText(launch)} as before${without}`;
   const settings = lines.length === 0 ? [`${request}.`] : [`${request}, but with these settings:`, '', ...lines];
-  return ['', ...settings, ...(startAdvice === undefined ? [] : ['', startAdvice]), ''].join('\n');
+  const isFormUnknown = lines.length > 0 && launch.settings.length === 0;
+  const advice = startAdvice ?? (isFormUnknown ? FORM_ADVICE : undefined);
+  return ['', ...settings, ...(advice === undefined ? [] : ['', advice]), ''].join('\n');
 }
+
+/** etcd ignores flags beside a configuration file, and exits if a setting is also a variable. */
+const FORM_ADVICE = 'If it has a configuration file or ETCD_ variables, change these settings there instead.';
 
 /** etcd rejects a setting that is both a flag and a variable, so each keeps its form. */
 function settingLineOf({ settings }: Launch, flag: string, value: string): string {

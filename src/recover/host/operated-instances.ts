@@ -5,18 +5,19 @@ import { hasData } from '../../data-dir/data-dir.ts';
 import { resolveLinks } from '../../data-dir/paths.ts';
 import { listNames } from '../../data-dir/set-aside.ts';
 import { refused } from '../../errors.ts';
+import { partOf } from '../../kubernetes/json.ts';
 import { JOURNAL_DIRECTORY, readJournalFile } from '../../platform/attempts/journals.ts';
-import { findContainer } from '../../platform/instances/containers.ts';
+import { type ContainerFiles, findContainer } from '../../platform/instances/containers.ts';
 import { isSameFile } from '../../platform/instances/files.ts';
 import { describeInstance, readIdentity } from '../../platform/instances/list.ts';
 import { isForeign } from '../../platform/instances/match.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
-import { identifyOwnEtcd } from '../../restore/own-etcd.ts';
+import { hasAmbiguousIdentity, identifyOwnEtcd } from '../../restore/own-etcd.ts';
 import { isStandaloneContainer } from '../../util/container.ts';
 import { isUnfinished } from '../decide/progress.ts';
-import type { SavedJournal } from '../journal.ts';
+import { readJournal, type SavedJournal } from '../journal.ts';
 import { type DeadEtcdHints, findDeadEtcd } from './dead-etcd.ts';
-import { isUsed, type MemberChoice, selectNamed } from './local-member.ts';
+import { isManaged, isRecoverable, isUsed, type MemberChoice, selectNamed } from './local-member.ts';
 import type { OperatedMember } from './types.ts';
 
 export interface Candidate extends EtcdInstance {
@@ -49,7 +50,8 @@ export function isOperated({ platform }: Pick<EtcdInstance, 'platform'>): boolea
 export async function listCandidates(search: CandidateSearch, context: Parameters<typeof identifyOwnEtcd>[1]): Promise<Candidate[]> {
   const { instances } = await identifyOwnEtcd(search.evidence, context);
   const journals = await readOperatedJournals();
-  const shown = await Promise.all(instances.map((instance) => asCandidate(instance, journals, search)));
+  const telling = instances.filter((instance) => !(search.isPlain && hidesDataDir(instance)));
+  const shown = withoutRepeats(await Promise.all(telling.map((instance) => asCandidate(instance, journals, search))));
   const vanished = journals.filter(
     ({ member }) => !shown.some(({ platform, unit }) => platform === member.platform && unit === member.unit),
   );
@@ -61,7 +63,11 @@ export async function listCandidates(search: CandidateSearch, context: Parameter
   const isBackedUp = (each: Candidate): boolean => isOperated(each) && (!search.isUndo || each.hasJournal === true);
   const trustsJournals = search.evidence.catalog === undefined || !proved.some(isBackedUp);
   const trusted = candidates.filter(({ isUnproved, hasJournal }) => isUnproved !== true || (trustsJournals && hasJournal === true));
-  if (named.some((each) => trusted.includes(each) && isUsed(each))) return trusted.map(asProved);
+  const eligible = named.filter((each) => trusted.includes(each) && isUsed(each));
+  // An etcd that has lost its data has no evidence. So only evidence for another one rules it out.
+  const haveEvidence = await Promise.all(eligible.map((each) => hasEvidence(each, context.signal)));
+  if (haveEvidence.includes(true)) return trusted.map(asProved);
+  if (eligible.length > 0) return candidates;
 
   // A package leaves a unit that was never used. It must not hide an etcd that a flag or a journal names.
   const recalled = await selectNamed(await recallFinished(vanished, shown), search.wanted);
@@ -78,6 +84,22 @@ export async function listCandidates(search: CandidateSearch, context: Parameter
   return [...candidates, await stoppedInstanceOf({ platform: 'plain', label: PLAIN_LABEL, unit: await unitOf(dead) }, dead)];
 }
 
+/** Of the trusted candidates, those with a distinct identity have passed no test. */
+async function hasEvidence(trusted: Candidate, signal: AbortSignal): Promise<boolean> {
+  return isOperated(trusted) && (trusted.hasJournal === true || hasAmbiguousIdentity(trusted, signal, '/'));
+}
+
+/** A stopped unit whose script sets the directory. A journal, a flag or a backup has to name it. */
+function hidesDataDir({ platform, pid, effective }: EtcdInstance): boolean {
+  return platform === 'systemd' && pid === undefined && effective.dataDir === undefined;
+}
+
+/** A supervisor can leave several containers on the same data. The one that runs stands for them. */
+function withoutRepeats(candidates: readonly Candidate[]): Candidate[] {
+  const groups = Map.groupBy(candidates, (each) => (each.platform === 'plain' && each.effective.dataDir !== undefined ? each.unit : each));
+  return [...groups.values()].map((group) => group.find(({ pid }) => pid !== undefined) ?? group[0]!);
+}
+
 /** @throws WardenError `refused` */
 export function refuseUnproved(instance: Candidate): void {
   if (instance.isUnproved !== true) return;
@@ -90,8 +112,7 @@ export function refuseUnproved(instance: Candidate): void {
 async function asCandidate(found: EtcdInstance, journals: readonly SavedJournal[], search: CandidateSearch): Promise<Candidate> {
   const { isUnproved, ...instance } = found;
   const sharing = await selectSharingData(journals, instance);
-  // An interrupted run goes on with its journal, even if the operator has since started etcd in another way.
-  const { platform, unit, label } = sharing.find(isUnfinished)?.member ?? (await ownerOf(instance, search));
+  const { platform, unit, label } = (await findRunToFollow(instance, sharing, search))?.member ?? (await ownerOf(instance, search));
   if (!isOperated({ platform })) return instance;
 
   const journal = sharing.find(({ member }) => member.platform === platform && member.unit === unit);
@@ -101,6 +122,24 @@ async function asCandidate(found: EtcdInstance, journals: readonly SavedJournal[
   const isInDoubt = isUnproved === true || holdsOtherCluster;
   const next = platform === 'docker' && instance.next?.complete === true ? instance.next : instance.effective;
   return { ...instance, platform, label, ...(unit !== undefined && { unit }), next, hasJournal, ...(isInDoubt && { isUnproved: true }) };
+}
+
+/**
+ * An interrupted run goes on with its journal, whatever the flags are, and however etcd was started since. An undo
+ * means the last run. If an operator stopped and started etcd for that one, that works whatever runs etcd now.
+ */
+async function findRunToFollow(
+  instance: EtcdInstance,
+  sharing: readonly SavedJournal[],
+  { isUndo }: CandidateSearch,
+): Promise<SavedJournal | undefined> {
+  const own = isRecoverable(instance) && isManaged(instance) ? await readJournal(instance).catch(() => undefined) : undefined;
+  const runs = [...sharing, ...(own === undefined ? [] : [own])].toSorted((a, b) => a.stamp.localeCompare(b.stamp));
+  const unfinished = runs.findLast(isUnfinished);
+  if (unfinished !== undefined || !isUndo) return unfinished;
+  const isUsable = ({ member }: SavedJournal): boolean =>
+    member.platform === 'plain' || (member.platform === instance.platform && member.unit === instance.unit);
+  return runs.findLast(isUsable);
 }
 
 function asProved(candidate: Candidate): Candidate {
@@ -118,11 +157,19 @@ type Owner = Pick<EtcdInstance, 'platform' | 'unit' | 'label'>;
 
 async function ownerOf(instance: EtcdInstance, { isPlain }: CandidateSearch): Promise<Owner> {
   const { platform, unit = '' } = instance;
-  // After `docker run --rm`, a stop removes the container, so only an operator can start it again.
-  const isTransient = platform === 'docker' && (await findContainer(unit))?.hostConfig['AutoRemove'] === true;
+  const isTransient = platform === 'docker' && isReplacedAfterStop(await findContainer(unit));
   const isOverridden = isPlain && ['systemd', 'docker'].includes(platform);
   if (platform !== 'plain' && !isTransient && !isOverridden) return instance;
   return { platform: 'plain', label: PLAIN_LABEL, unit: await unitOf(instance.effective) };
+}
+
+/** Swarm and Nomad start a new container in place of one that has stopped. */
+const SCHEDULER_LABELS = ['com.docker.swarm.task.id', 'com.hashicorp.nomad.alloc_id'];
+
+/** Then only an operator can stop and start etcd. After `docker run --rm`, a stop removes the container. */
+function isReplacedAfterStop(container: ContainerFiles | undefined): boolean {
+  const isScheduled = SCHEDULER_LABELS.some((label) => partOf(container?.config, 'Config', 'Labels', label) !== undefined);
+  return isScheduled || container?.hostConfig['AutoRemove'] === true;
 }
 
 /** A process has no lasting name, so its data directory names its journal. */

@@ -34,7 +34,7 @@ export function serviceOf(member: LocalMember, operator = NO_OPERATOR): EtcdServ
   const { platform, label, unit, dataDir, pod, operated, etcdVersion } = member;
   if (pod !== undefined) return pod.service;
   if (operated !== undefined) {
-    const etcd = { label, launch: operated.launch };
+    const etcd = { label, launch: operated.launch, hasOwnNetwork: operated.network !== undefined };
     const service = platform === 'docker' ? containerService(unit, etcd, operator) : operatorService(etcd, operator);
     return { ...service, readVersion: () => Promise.resolve(etcdVersion) };
   }

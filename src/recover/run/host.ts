@@ -38,6 +38,8 @@ type Connection = Awaited<ReturnType<typeof findConnection>>['connection'];
 export interface HostRequest {
   /** What selects one of several members on this host. */
   readonly search: Omit<CandidateSearch, 'findsDead'>;
+  /** `--platform docker`: no unit or static pod is meant. */
+  readonly isDocker: boolean;
   /** There is a terminal, or a timeout for the operator. */
   readonly hasOperator: boolean;
   /** The command may build a kubeadm control plane. */
@@ -73,6 +75,8 @@ export async function findHost(request: HostRequest, context: Pick<RecoverContex
   if (instance === undefined || (mayBuildControlPlane && (await isLeftover(instance, signal)))) return findNewHost(request, signal);
   if (!search.isPlain) await refuseMaskedUnit(instance, signal);
   if (!isRecoverable(instance)) return { kind: 'unmanaged', reason: `\`recover\` cannot work on ${instance.label}` };
+  const isMistaken = (search.isPlain && instance.platform === 'kubeadm') || (request.isDocker && !isOperated(instance));
+  if (isMistaken) return { kind: 'unmanaged', reason: `this host's etcd runs as ${instance.label}, which does not fit --platform` };
   if (isStandaloneContainer() && isOperated(instance)) return { kind: 'unmanaged', reason: '`recover` cannot work inside a container' };
   if (instance.platform === 'plain' && !request.hasOperator) return { kind: 'unmanaged', reason: NO_OPERATOR };
   requireRoot(instance);
