@@ -43,3 +43,14 @@ test('a cluster is protected since its first own backup, not since the oldest im
     'protected since 2026-11-22T10:00:00.000Z: 2 backups, 0 incomplete, 0 suspect, 1 imported',
   );
 });
+
+test("a drill on etcd's disk is suggested only while nothing is wrong", async () => {
+  const store = memoryStore('local');
+  seedBackup([store]);
+  const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
+  const options = { nowMs: 0, findings: [], isVerbose: false, firstSinceMs: undefined, state: 'protected' } as const;
+  const textOf = (hasFaults: boolean): string =>
+    render(protectionText(protectionJson(catalog), catalog, { ...options, drillObstacle: 'shared-disk', hasFaults }), Infinity);
+  expect(textOf(false)).toContain('--drill-shared-disk');
+  expect(textOf(true)).toContain('none; run one after the repair');
+});

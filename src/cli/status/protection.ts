@@ -76,6 +76,8 @@ interface ProtectionOptions {
   /** What these say is not repeated. */
   readonly findings: readonly Finding[];
   readonly drillObstacle?: DrillObstacle | undefined;
+  /** `status` fails. A drill on etcd's disk would then strain a cluster that is in trouble. */
+  readonly hasFaults?: boolean;
   readonly isVerbose: boolean;
 }
 
@@ -134,9 +136,10 @@ const DRILL_ADVICE: Readonly<Record<DrillObstacle | 'none', string>> = {
 function drillsText(
   drills: Protection['drills'],
   ago: (drill: ReportedDrill) => string,
-  { findings, drillObstacle }: ProtectionOptions,
+  { findings, drillObstacle, hasFaults = false }: ProtectionOptions,
 ): Text {
-  const advice = DRILL_ADVICE[drillObstacle ?? 'none'];
+  const mustWait = hasFaults && drillObstacle === 'shared-disk';
+  const advice = mustWait ? 'run one after the repair' : DRILL_ADVICE[drillObstacle ?? 'none'];
   const hasProblem = (store: string): boolean => findings.some(({ code, subject }) => code === 'drill-failed' && subject === store);
   const shown = drills.filter(({ store }) => !hasProblem(store));
   const untried = shown.filter(({ last, success, failure }) => (last ?? success ?? failure) === undefined).map(({ store }) => store);

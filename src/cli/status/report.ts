@@ -119,13 +119,13 @@ function storesText(report: StatusReport): Text {
 
 function backupsText(stores: ListedStores, report: StatusReport): Text {
   const { catalog, changes, facts, firstSinceMs, notes, drillObstacle, inventory } = stores;
-  const { assessment, nowMs, isVerbose } = report;
+  const { assessment, faults, nowMs, isVerbose } = report;
   const { findings, protection } = assessment;
   const mismatch = facts.inventory?.mismatch;
   const explained = isVerbose ? undefined : explainedBy(findings, inventory.generationId);
   const isChangeLogUnexplained = ({ store }: { readonly store: string }): boolean => explained?.stores.includes(store) !== true;
   const shownChanges = changes && { ...changes, unreachable: changes.unreachable.filter(isChangeLogUnexplained) };
-  const options = { nowMs, firstSinceMs, state: protection.state, findings, drillObstacle, isVerbose };
+  const options = { nowMs, firstSinceMs, state: protection.state, findings, drillObstacle, hasFaults: faults.length > 0, isVerbose };
   return [
     protectionText(protectionJson(catalog, viewOf(report)), catalog, options),
     labelled('note', [...catalogNotes(catalog, mismatch, explained), ...notes, ...standbyNotes(stores)]),
