@@ -1,6 +1,7 @@
 /** Opens the data to restore: a snapshot file, a member's data directory, or a backup with its change log. */
 import { dataOfBackup } from '../../backup/series/latest.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
+import { trustedScanOf } from '../../catalog/trusted-scan.ts';
 import type { JobContext } from '../../context.ts';
 import { usageError, WardenError } from '../../errors.ts';
 import { dataKey, indexKey } from '../../format/object-keys.ts';
@@ -11,7 +12,6 @@ import type { Store } from '../../store/types.ts';
 import { pushAll } from '../../util/values.ts';
 import { shortList } from '../../util/words.ts';
 import { command } from '../../util/quote.ts';
-import { trustedScanOf } from '../build/database/recorded.ts';
 import { type FileSource, openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
 import type { RestoreSource } from '../build/types.ts';
 import { factsOf } from '../candidates/collect.ts';

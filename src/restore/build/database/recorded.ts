@@ -3,23 +3,11 @@
  * SHA-256 and the checksum of each frame show that the bytes are those that the backup has scanned.
  */
 import { type Bolt, openBolt } from '../../../boltdb/bolt.ts';
-import type { Backup } from '../../../catalog/types.ts';
-import { provesFile } from '../../../format/proof.ts';
-import type { RecordedScan } from '../../../format/types.ts';
 import { type Head, readHead } from '../../../mvcc/head.ts';
 import type { Content, DatabaseRead, RestoreSource } from '../types.ts';
 import type { DatabaseStats } from './measure.ts';
 import { bumpedRevision } from './revision-bump.ts';
 import { compareWithManifest, type PlainFile, sinkOf } from './verified.ts';
-
-/** @returns undefined if the records of this backup must be scanned again */
-export function trustedScanOf({ manifest, proof, copies, drills }: Backup): RecordedScan | undefined {
-  // No copy is verified if the backup is suspect, or the stores have different manifests.
-  const isVerified = copies.some(({ verified }) => verified);
-  // A failure on one store may be due to the manifest or the records, which all stores share.
-  const hasFailed = [...copies.map(({ check }) => check), ...drills].some((check) => check?.outcome === 'failed');
-  return isVerified && !hasFailed && provesFile(proof, manifest) ? manifest.scan : undefined;
-}
 
 /** @returns the stats of an unfiltered copy; undefined if only a scan can find them */
 export function recordedStatsOf({ backup, proof, recordedScan }: RestoreSource, content: Content): DatabaseStats | undefined {
