@@ -13,7 +13,7 @@ const UNQUOTED =
 const HARMLESS = [
   /\[etcd-warden \$\{resolved/,
   /process\.title = /,
-  /Usage: etcd-warden |complete -c etcd-warden /,
+  /Usage: etcd-warden |details: etcd-warden \$\{name\} --help|complete -c etcd-warden /,
   /etcd-warden \$\{(?:version|observed|duration)/,
   /a newer etcd-warden wrote/,
   /etcd-warden is not permitted to read/,
