@@ -12,7 +12,7 @@ import { crc32 } from 'node:zlib';
 import { inItsDirectory, removeSmallFile, withIoSlot } from '../disk/small-file.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
-import { toolName } from '../version.ts';
+import { bundleHash, toolName } from '../version.ts';
 
 export interface CachedObject {
   readonly info: ObjectInfo;
@@ -76,8 +76,9 @@ export function fileCache(directory: string, minObjects = 0): CatalogCache {
       // Without a configuration file, different stores have the same name.
       const identity = JSON.stringify([process.geteuid?.(), location, cluster]);
       const suffix = createHash('sha256').update(identity).digest('hex').slice(0, 16);
-      // Another release may validate differently.
-      return cacheFile(join(directory, `catalog.${name}.${cluster}.${suffix}`), `${MAGIC} ${toolName} ${identity}`);
+      // Another build may validate differently, or know other fields.
+      const build = `${toolName} ${bundleHash ?? 'checkout'}`;
+      return cacheFile(join(directory, `catalog.${name}.${cluster}.${suffix}`), `${MAGIC} ${build} ${identity}`);
     },
   };
 }
