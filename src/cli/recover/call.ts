@@ -341,6 +341,13 @@ export async function withReachableStores(
   });
 }
 
+/** Flags may name only the user or the certificates. */
+export function hasGivenEndpoints({ loaded }: RecoverInvocation): boolean {
+  const { config, origins, selected, hasConnection } = loaded;
+  const areDefault = config.file === undefined && origins[`clusters.${selected.cluster ?? 'default'}.endpoints`]?.kind === 'default';
+  return hasConnection && !areDefault;
+}
+
 /** A dry run waits for nobody. */
 export function hasOperator({ options, context }: RecoverInvocation): boolean {
   return options.timeout !== undefined || options.dryRun === true || terminalInput(context.signal) !== undefined;

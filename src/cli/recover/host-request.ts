@@ -8,15 +8,17 @@ import type { ListedMember } from '../../etcd/types.ts';
 import type { HostRequest } from '../../recover/run/host.ts';
 import { readMembersOf } from '../../recover/situation.ts';
 import { parseRestoreOptions } from '../restore/options.ts';
-import { asRestore, type Backups, hasOperator, openContext } from './call.ts';
+import { asRestore, type Backups, hasGivenEndpoints, hasOperator, openContext } from './call.ts';
 import type { RecoverInvocation } from './flags.ts';
 
 export function hostRequestOf(invocation: RecoverInvocation, settings: ClusterConfig, backups: Backups): HostRequest {
   const { options, loaded } = invocation;
   const { catalog } = backups;
-  const hasFile = loaded.config.file !== undefined;
-  const hasDefaultEndpoints = !hasFile && loaded.origins[`clusters.${loaded.selected.cluster ?? 'default'}.endpoints`]?.kind === 'default';
-  const given = { connection: loaded.hasConnection, endpoints: loaded.hasConnection && !hasDefaultEndpoints, configFile: hasFile };
+  const given = {
+    connection: loaded.hasConnection,
+    endpoints: hasGivenEndpoints(invocation),
+    configFile: loaded.config.file !== undefined,
+  };
 
   // In `recover`, these flags also apply to a disk that it chooses itself.
   const restore = asRestore(invocation);

@@ -24,7 +24,7 @@ import { narrow } from '../restore/plan-text.ts';
 import { keepAdviceOf, localDataJson, memberDataOf, planOptionsOf, remoteDataJson } from '../restore/plan.ts';
 import { previewResult } from '../restore/preview.ts';
 import { hasStores } from '../selection.ts';
-import { remoteFlagsOf } from './call.ts';
+import { hasGivenEndpoints, remoteFlagsOf } from './call.ts';
 import type { RecoverInvocation } from './flags.ts';
 
 export interface RunbookSubject {
@@ -56,10 +56,14 @@ function runbookCallOf({ invocation, call }: RunbookSubject): RunbookCall {
   const { settings } = call;
   const { options, loaded } = invocation;
   const { elsewhere } = searchOptionsOf(call.invocation);
+  const storedName = call.inputs.catalog?.cluster;
+  const isNameKnown = loaded.config.file !== undefined || loaded.selected.cluster !== undefined || storedName === 'default';
   return {
     ...recoverFlagsOf(options),
     warden: commandBuilderFor(invocation),
     hasStores: hasStores(loaded),
+    lacksEndpoints: !hasGivenEndpoints(invocation),
+    storedName: isNameKnown ? undefined : storedName,
     accessFlags: remoteFlagsOf(invocation),
     survivors: new Map(elsewhere.map(({ name }, index) => [name, options.survivor?.[index] ?? ''])),
     protection: settings === undefined ? new Map() : protectionVariablesOf(settings),

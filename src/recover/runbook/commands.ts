@@ -17,6 +17,10 @@ export interface RunbookCall {
   /** Builds a command for this host that reaches the cluster and the stores. */
   warden(...args: readonly string[]): string;
   readonly hasStores: boolean;
+  /** Nothing on this host says where etcd is, as with only `--from`. */
+  readonly lacksEndpoints: boolean;
+  /** The name of the cluster, if only the stores have shown it. `backup` does not look it up there. */
+  readonly storedName: string | undefined;
   /** The flags of `recover` that mean the same on every host. */
   readonly dataFlags: readonly string[];
   /** Those that name a file of this host. */
@@ -43,6 +47,7 @@ export interface RunbookSource {
 
 const PROTECTION_NOTE = 'the variables protect the backup that it takes: copy the files that they name to that host';
 const DIRECTORY_NOTE = 'if its etcd is a bare process that has exited, add --data-dir';
+const CREDENTIALS_NOTE = 'add the certificates or the --user that etcd needs';
 const LOGIN_NOTE = 'without a configuration file there, add --user and --password-file, unless a certificate has the root role';
 
 export function runbookCommandsOf(members: RunbookMembers, source: RunbookSource, call: RunbookCall): RunbookCommands {
@@ -66,8 +71,18 @@ export function runbookCommandsOf(members: RunbookMembers, source: RunbookSource
     },
     joinNotes: loginNotes,
     lateJoinNotes: directoryNotes,
-    accept: call.hasStores && !first.isLocal ? call.warden('backup', '--accept-cluster') : undefined,
+    ...acceptanceOf(first, source, call),
   };
+}
+
+function acceptanceOf(first: RunbookMember, source: RunbookSource, call: RunbookCall): Pick<RunbookCommands, 'accept' | 'acceptNotes'> {
+  if (!call.hasStores || first.isLocal) return { accept: undefined, acceptNotes: [] };
+  const endpoint = call.lacksEndpoints ? first.clientUrls[0] : undefined;
+  const flags = [...optionalFlag('--endpoints', endpoint), ...optionalFlag('--cluster', call.storedName)];
+  const needsCredentials = endpoint !== undefined && (endpoint.startsWith('https:') || source.hasAuthentication);
+  const accept = call.warden('backup', '--accept-cluster', ...flags);
+  const hasCredentials = / --(?:cacert|cert|user) /.test(accept);
+  return { accept, acceptNotes: needsCredentials && !hasCredentials ? [CREDENTIALS_NOTE] : [] };
 }
 
 type Recovery = Pick<RunbookCommands, 'fetch' | 'recover' | 'recoverNotes'>;

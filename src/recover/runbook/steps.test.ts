@@ -34,6 +34,8 @@ function stepsOf({ running = [], here = [], local = [], chosen, ...given }: Give
   const call: RunbookCall = {
     warden: (...args) => command('etcd-warden', ...args),
     hasStores: true,
+    lacksEndpoints: false,
+    storedName: undefined,
     dataFlags: [],
     localFlags: [],
     hostFlags: [],
@@ -113,6 +115,14 @@ describe('from a central host', () => {
       'env ETCD_WARDEN_KEY_PREFIX=/own/ etcd-warden recover --join 10.0.0.2',
       'env ETCD_WARDEN_KEY_PREFIX=/own/ etcd-warden recover --join 10.0.0.2',
     ]);
+  });
+
+  test('with only a store, the backup is told where the new cluster is, and its name', () => {
+    const steps = stepsOf({ running: ['m2'], call: { lacksEndpoints: true, storedName: 'prod' } });
+    expect(steps.find(({ name }) => name === 'accept')).toMatchObject({
+      commands: ['etcd-warden backup --accept-cluster --endpoints https://10.0.0.2:2379 --cluster prod'],
+      notes: [expect.stringContaining('certificates')],
+    });
   });
 
   test('a named backup is fixed by its ID, and the backup of the new cluster is as protected as those of this host', () => {

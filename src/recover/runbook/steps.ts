@@ -18,6 +18,7 @@ export interface RunbookCommands {
   readonly lateJoinNotes: readonly Note[];
   /** Set if the stores of this host may not learn of the recovery. */
   readonly accept: string | undefined;
+  readonly acceptNotes: readonly Note[];
 }
 
 export interface RunbookFacts extends RunbookMembers {
@@ -130,6 +131,7 @@ function accept({ commands }: RunbookFacts): PlanStep[] {
       why: 'the stores of this host may have no record that the new cluster replaces the old one. Until they have, it is not protected',
       where: THIS_HOST,
       commands: [commands.accept],
+      notes: commands.acceptNotes,
     }),
   ];
 }
