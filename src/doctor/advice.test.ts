@@ -6,6 +6,7 @@ import { lineOf } from '../step.ts';
 import { command } from '../util/quote.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { advise } from './advice.ts';
+import { problemsOf } from './problems.ts';
 import { nextSteps } from './urgency.ts';
 import { evaluateMembers } from './members/evaluate.ts';
 import { outageFinding } from './assessment/outage.ts';
@@ -297,6 +298,15 @@ describe('members with different data', () => {
     const recorded = { members: ['m1', 'm2'], reason: 'm2 has different data from m1', wrong: [{ id: '2', name: 'm2' }] };
     expect(stepLines({ view, recorded }).at(-1)).toContain('etcd-warden member replace m2 --yes --data-moved');
     expect(stepLines({ view })).toEqual([`find the member with the wrong data\n  etcd-warden doctor ${FLAGS}`]);
+  });
+
+  test('the first screen names the alarm only in its title', () => {
+    const [problem] = problemsOf(advise(evaluateMembers(view), { ...FACTS, view }));
+    expect(problem).toMatchObject({
+      headline: 'the CORRUPT alarm is active',
+      causes: ['etcd has found different data on its members, and names m2'],
+      steps: [{ isRoutine: true }],
+    });
   });
 
   test('no other member is replaced first, because it could copy the wrong data', () => {

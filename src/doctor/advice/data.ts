@@ -22,18 +22,27 @@ export const dataSteps: Adviser = ({ code, measured }, facts) => {
   if (alarmedIds.length > 0 && (kind === 'equal' || isGone)) return [disarmStep(facts)];
   if (kind === 'equal') return code === 'members-disagree' ? [compareStep(facts)] : [];
   const title = 'find the member with the wrong data';
+  // If the alarm is the only evidence, the reason repeats the finding.
+  const isRoutine = code === 'corrupt-alarm' && evidence.length <= 1;
   // An only member has no other data to be compared with.
   if (view.members.length === 1 && alarmedIds.length > 0)
     return [
-      { title: 'go back to the newest backup', why, commands: [warden('recover', facts.newestBackup ?? '--latest')], decision: true },
+      {
+        title: 'go back to the newest backup',
+        why,
+        isRoutine,
+        commands: [warden('recover', facts.newestBackup ?? '--latest')],
+        decision: true,
+      },
       { ...disarmStep(facts), title: 'or disarm CORRUPT, if you know that the data is correct', why: undefined },
     ];
   if (facts.hashes === undefined)
-    return [{ title, why, commands: [warden('doctor')], answer: 'the wrong member, and the command that replaces it' }];
+    return [{ title, why, isRoutine, commands: [warden('doctor')], answer: 'the wrong member, and the command that replaces it' }];
   return [
     {
       title,
       why,
+      isRoutine,
       commands: [],
       notes: ['start any stopped members, and check again: the data of the majority is correct'],
       decision: true,

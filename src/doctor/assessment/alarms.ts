@@ -22,7 +22,8 @@ export function probedAlarm(alarm: Alarm, { alarms, members }: ClusterView): Fin
     return [{ ...alarmFinding(alarm, ` for ${subject}`), subject, cause: `the database of ${subject} exceeded its quota` }];
   }
   const names = ids.filter((id) => id !== 0n).map(nameOf);
-  return [alarmFinding(alarm, names.length === 0 ? ', but names no member' : ` for ${names.join(', ')}`)];
+  const cause = `etcd has found different data on its members, and names ${names.join(', ') || 'none of them'}`;
+  return [{ ...alarmFinding(alarm, names.length === 0 ? ', but names no member' : ` for ${names.join(', ')}`), cause }];
 }
 
 /** A daemon knows what its maintenance does about an alarm. */
