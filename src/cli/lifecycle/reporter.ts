@@ -30,6 +30,8 @@ export class Reporter {
   #target: string | undefined;
   /** The notes that wait for the result. Undefined if notes are printed at once. */
   #heldNotes: string[] | undefined;
+  /** The reporters of single clusters that hold notes back. */
+  readonly #holding = new Set<Reporter>();
 
   static async open(request: CommandRequest, config: CommandConfig): Promise<Reporter> {
     const logger = await loadLogger(request, config.loaded);
@@ -58,7 +60,9 @@ export class Reporter {
   async forCluster(config: CommandConfig, { err, showsProgress }: Pick<Output, 'err'> & { showsProgress: boolean }): Promise<Reporter> {
     const request = { ...this.#request, output: { ...this.#request.output, err } };
     const suggestions = await loadSuggestions({ ...request, options: config.options }, config.loaded);
-    return new Reporter(request, config, this.#log, suggestions, showsProgress);
+    const reporter = new Reporter(request, config, this.#log, suggestions, showsProgress);
+    if (reporter.#heldNotes !== undefined) this.#holding.add(reporter);
+    return reporter;
   }
 
   /** Prints a warning once. */
@@ -73,6 +77,8 @@ export class Reporter {
   releaseNotes(): void {
     for (const note of this.#heldNotes ?? []) this.progress.note(note);
     this.#heldNotes = undefined;
+    for (const reporter of this.#holding) reporter.releaseNotes();
+    this.#holding.clear();
   }
 
   /** The target precedes the prompt, or else the result. On standard error, cron would mail it for each run. */
