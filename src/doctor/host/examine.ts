@@ -24,7 +24,7 @@ import type { Finding } from '../types.ts';
 import type { Diagnosis } from './diagnose.ts';
 import { manualStep, RUN_AGAIN } from './fixes.ts';
 import type { PeerOptions } from './peers.ts';
-import { findInJournal, findTrace } from './recoveries.ts';
+import { findInJournal, findSuspendedPolicy, findTrace } from './recoveries.ts';
 
 export interface HostReport {
   readonly causes: readonly Finding[];
@@ -57,11 +57,11 @@ export async function examineHost(
   signal: AbortSignal,
 ): Promise<HostReport> {
   const subject = { endpoints, view };
-  const { open, unreadable } = await readOpenJournals();
+  const { open, unreadable, hasHolds = false } = await readOpenJournals();
   const isComplete =
     view !== undefined && view.silent.length === 0 && view.members.every((member) => member.reachable && !isExcluded(member));
   const { instances: all, members: matched } =
-    isComplete && unreadable.length === 0 ? NO_MEMBERS : await findLocalMembers(subject, view, signal);
+    isComplete && unreadable.length === 0 && !hasHolds ? NO_MEMBERS : await findLocalMembers(subject, view, signal);
   const members = matched.length > 0 ? matched.map(({ instance }) => instance) : await findMisconfigured(all, subject, signal);
   const recoveries = await Promise.all([
     // A host that gets a new control plane has a journal before it has an etcd.
@@ -71,7 +71,8 @@ export async function examineHost(
     }),
     ...unreadable.slice(0, 1).flatMap((path) => members.map((instance) => findTrace(instance, path, signal))),
   ]);
-  if (isComplete || recoveries.some(Boolean)) return reportOf(recoveries);
+  if (recoveries.some(Boolean)) return reportOf(recoveries);
+  if (isComplete) return reportOf(await Promise.all(members.map((instance) => findSuspendedPolicy(instance))));
   const absent = view?.members.filter(({ reachable }) => !reachable).flatMap(({ peerUrls }) => peerUrls);
   const isPod = process.env['KUBERNETES_SERVICE_HOST'] !== undefined;
   if (members.every(({ pid }) => pid === undefined) && (isPod || members.length === 0)) {

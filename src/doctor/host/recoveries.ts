@@ -2,12 +2,14 @@
 import { dirname } from 'node:path';
 import { stampText } from '../../data-dir/moved-away.ts';
 import { probePort } from '../../etcd/cluster/address-probes.ts';
+import { findForgottenPolicy } from '../../platform/attempts/container-holds.ts';
 import { hasBegun, type OpenJournal, resumeCommandOf, undoCommandOf } from '../../platform/attempts/journals.ts';
 import { listNames } from '../../platform/instances/files.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { HELD, MANIFESTS } from '../../platform/static-pods.ts';
 import type { Step } from '../../step.ts';
 import { memberText } from '../../util/names.ts';
+import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
 
 export async function findInJournal(journal: OpenJournal): Promise<Finding | undefined> {
@@ -19,6 +21,20 @@ export async function findTrace(instance: EtcdInstance, path: string, signal: Ab
   const hold = await findHold(instance);
   const trace = hold === undefined ? await findPrivatePort(instance, signal) : `${hold} keeps it stopped`;
   return trace === undefined ? undefined : tracedFinding(instance.effective.name, trace, path);
+}
+
+/** A repair has no journal. If an operator starts its container, only the restart policy still shows the interruption. */
+export async function findSuspendedPolicy({ platform, unit, label, effective }: EtcdInstance, root = '/'): Promise<Finding | undefined> {
+  if (platform !== 'docker' || unit === undefined) return undefined;
+  const policy = await findForgottenPolicy(unit, root);
+  if (policy === undefined) return undefined;
+  return {
+    code: 'recovery-unfinished',
+    subject: effective.name,
+    measured: `an interrupted \`recover\` has left the restart policy of ${label} suspended, so a reboot starts no etcd`,
+    remedy: 'Restore the restart policy of the container.',
+    steps: [{ title: 'restore the restart policy', commands: [command('docker', 'update', '--restart', policy, unit)] }],
+  };
 }
 
 /** Returns the file with which etcd-warden keeps etcd or its control plane stopped. Every user can see it. */

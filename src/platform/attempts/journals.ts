@@ -51,6 +51,8 @@ export interface OpenJournals {
   readonly open: readonly OpenJournal[];
   /** The paths that exist but cannot be read. */
   readonly unreadable: readonly string[];
+  /** The restart policy of a container may be suspended. */
+  readonly hasHolds?: boolean;
 }
 
 /** Never rejects. */
@@ -63,7 +65,7 @@ export async function readOpenJournals(directory = JOURNAL_DIRECTORY): Promise<O
     if (head === undefined) unreadable.push(path);
     else if (isOpen(head)) open.push(await withLockState(head, path));
   }
-  return { open, unreadable };
+  return { open, unreadable, ...(names.some((name) => name.endsWith('.hold')) && { hasHolds: true }) };
 }
 
 /** Returns the journals of one data directory, including the retired ones. Never rejects. */

@@ -1,15 +1,12 @@
 /** Runs etcd as a Docker container. Docker cannot change the settings of a container, so an operator recreates it for that. */
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { makeDirectory, writeAtomically, writeWithMode } from '../../disk/small-file.ts';
 import { asError } from '../../errors.ts';
 import { partOf, textOf } from '../../kubernetes/json.ts';
-import type { JsonObject } from '../../kubernetes/types.ts';
 import { command } from '../../util/quote.ts';
-import { tryParseJson } from '../../util/values.ts';
+import { type Hold, holdPathOf, readHold, restartPolicyOf } from '../attempts/container-holds.ts';
 import { JOURNAL_DIRECTORY } from '../attempts/journals.ts';
 import { type ContainerFiles, findContainer, listContainers } from '../instances/containers.ts';
-import { readText } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';
 import { serviceCommands } from '../platform-table.ts';
 import { runHostCommand, runTool } from '../start/tools.ts';
@@ -19,12 +16,6 @@ import type { EtcdService } from './types.ts';
 const LOG_LINES = 400;
 /** Docker's default of 10 s would kill a leader that is still handing over. */
 const STOP_SECONDS = 60;
-
-/** The restart policy that a hold has suspended. */
-interface Hold {
-  readonly containerId: string;
-  readonly restartPolicy: string;
-}
 
 export function containerService(name: string, etcd: OperatedEtcd, operator: Operator): EtcdService {
   const process = operatorService(etcd, operator);
@@ -47,7 +38,7 @@ export function containerService(name: string, etcd: OperatedEtcd, operator: Ope
     isStarted: async (signal) => (await isRunning()) || process.isStarted(signal),
     readLaunch,
     hold: (signal) => hold(name, signal),
-    release: (signal) => release(name, signal),
+    release: (signal) => releaseContainer(name, signal),
     async stop(signal) {
       await hold(name, signal);
       const wasRunning = await isRunning();
@@ -65,9 +56,9 @@ export function containerService(name: string, etcd: OperatedEtcd, operator: Ope
           startAdvice: recreationAdviceOf(name, container),
         };
         await operatorService(request, operator).start(signal, changes);
-        return release(name, signal);
+        return releaseContainer(name, signal);
       }
-      await release(name, signal);
+      await releaseContainer(name, signal);
       await docker(['start'], name, signal);
     },
     async findExit(sinceMs, signal) {
@@ -95,11 +86,6 @@ function recreationAdviceOf(name: string, container: ContainerFiles | undefined)
   return `For that, edit its Compose file, and run: ${command('docker', 'compose', 'up', '--detach', '--no-deps', service)}`;
 }
 
-/** It is next to the journal, not in it, because a repair has no journal. */
-function holdPathOf(name: string): string {
-  return join(JOURNAL_DIRECTORY, `docker-${encodeURIComponent(name)}.hold`);
-}
-
 /** With a restart policy, a reboot would start etcd on old or unfinished data. */
 async function hold(name: string, signal: AbortSignal): Promise<void> {
   const container = await findContainer(name);
@@ -112,17 +98,9 @@ async function hold(name: string, signal: AbortSignal): Promise<void> {
 }
 
 /** A container that was created again has its own policy. */
-async function release(name: string, signal: AbortSignal): Promise<void> {
-  const held = tryParseJson((await readText(holdPathOf(name))) ?? '') as Hold | undefined;
+export async function releaseContainer(name: string, signal: AbortSignal): Promise<void> {
+  const held = await readHold(name);
   if (held === undefined) return;
   if ((await findContainer(name))?.id === held.containerId) await docker(['update', '--restart', held.restartPolicy], name, signal);
   await rm(holdPathOf(name), { force: true });
-}
-
-/** @returns the value for `--restart`; undefined if Docker never restarts the container */
-function restartPolicyOf({ hostConfig }: { readonly hostConfig: JsonObject }): string | undefined {
-  const name = textOf(partOf(hostConfig, 'RestartPolicy', 'Name'));
-  const retries = Number(partOf(hostConfig, 'RestartPolicy', 'MaximumRetryCount') ?? 0);
-  if (name === '' || name === 'no') return undefined;
-  return retries > 0 ? `${name}:${retries}` : name;
 }
