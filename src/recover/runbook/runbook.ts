@@ -25,6 +25,7 @@ import { PROBE_TIMEOUT_MS } from '../../restore/running-members.ts';
 import type { Step } from '../../step.ts';
 import { type RunbookCall, runbookCommandsOf } from './commands.ts';
 import { locationOf, type ObservedVoters, type RunbookMembers, runbookMembersOf } from './members.ts';
+import { locateOnlyMember } from './only-member.ts';
 import { runbookSteps } from './steps.ts';
 
 export interface RunbookRequest {
@@ -80,7 +81,8 @@ async function gatherForOwnData(request: RunbookRequest, inputs: RestoreInputs, 
   const prepared = await prepareRestore(options, inputs, context);
   try {
     if (hasOwnProcedure(prepared.platform)) return undefined;
-    const input = await planning.adapt(planInputOf(options, prepared, inputs, planning.flags, context), prepared);
+    const assumed = planInputOf(options, prepared, inputs, planning.flags, context);
+    const input = await planning.adapt(await locateOnlyMember(assumed, options, prepared.platform, context.signal), prepared);
     const members = runbookMembersOf({ ...observedVotersOf(prepared, input), ...request });
     const { source, store } = options;
     const isMemberData = 'member' in source;
