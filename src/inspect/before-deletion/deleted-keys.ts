@@ -52,11 +52,16 @@ export interface ChosenDeletions {
 /** Bounds the memory for the names of keys. */
 export const MAX_TRACKED_KEYS = 500_000;
 
+/** One key is enough to recognize a deletion that was undone. */
+const MAX_RECREATED = 100;
+
 export class DeletedKeys {
   /** The changes after this revision have been added, or are unknown. */
   until: bigint;
   /** The ranges of revisions that no source has, newest first. */
   readonly gaps: RevisionRange[] = [];
+  /** Some keys that exist again, each with the end of its previous life. Only the stores add them. */
+  readonly recreated: DeletedKey[] = [];
   readonly #last: bigint;
   readonly #maxKept: number;
   readonly #unleased: DeletedKey[] = [];
@@ -65,6 +70,8 @@ export class DeletedKeys {
   readonly #settled = new Set<string>();
   /** The newest and the oldest tombstone of each key whose last write is still unknown. */
   readonly #pending = new Map<string, { readonly by: bigint; readonly oldest: bigint }>();
+  /** The keys that exist and were written only once, each with the revision by which a previous life had ended. */
+  readonly #writtenOnce = new Map<string, bigint>();
   /** The changes that are added now have no gap up to this revision. */
   #knownUntil: bigint;
   /** A key that no newer source has shown was gone by this revision. Undefined while the history of etcd is added. */
@@ -104,7 +111,8 @@ export class DeletedKeys {
     for (const change of revisions.toReversed()) {
       if (change.main > this.until) continue;
       this.addChange(key, change, source);
-      if (!change.tombstone || change.main <= first) return;
+      if (change.main <= first) return;
+      if (!change.tombstone && !this.#writtenOnce.has(keyText(key))) return;
     }
   }
 
@@ -117,7 +125,7 @@ export class DeletedKeys {
   /** @param key is kept */
   addChange(key: Buffer, change: KeyRevision, source: ValueSource): void {
     const name = keyText(key);
-    if (this.#settled.has(name)) return;
+    if (this.#settled.has(name)) return this.#addPreviousLife(name, key, change, source);
     const pending = this.#pending.get(name);
     if (change.tombstone) {
       this.#pending.set(name, { by: pending?.by ?? change.main, oldest: change.main });
@@ -126,7 +134,10 @@ export class DeletedKeys {
     this.#pending.delete(name);
     if (!this.isFull) this.#settled.add(name);
     const by = pending?.by ?? this.#goneBy;
-    if (by === undefined) return;
+    if (by === undefined) {
+      if (change.version === 1n && change.lease === 0n && !this.isFull) this.#writtenOnce.set(name, change.main - 1n);
+      return;
+    }
     const intactUntil = minOf(this.#knownUntil, (pending?.oldest ?? by) - 1n);
     this.#keep({ key, put: change, source, intactUntil, by, isExact: intactUntil + 1n === by });
   }
@@ -161,6 +172,20 @@ export class DeletedKeys {
       valueless: [...this.#pending.values()].filter(isChosen).length,
       leased: this.#leased.length,
     };
+  }
+
+  #addPreviousLife(name: string, key: Buffer, change: KeyRevision, source: ValueSource): void {
+    const endedBy = this.#writtenOnce.get(name);
+    if (endedBy === undefined || change.main > endedBy) return;
+    if (change.tombstone) {
+      this.#writtenOnce.set(name, change.main);
+      return;
+    }
+    this.#writtenOnce.delete(name);
+    if (source.kind === 'etcd' || change.lease !== 0n || this.recreated.length === MAX_RECREATED) return;
+    const by = minOf(endedBy, this.#goneBy ?? endedBy);
+    const intactUntil = minOf(this.#knownUntil, by - 1n);
+    this.recreated.push({ key, put: change, source, intactUntil, by, isExact: intactUntil + 1n === by });
   }
 
   #newestOf({ includesLeased }: DeletionFilter): bigint | undefined {

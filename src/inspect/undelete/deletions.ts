@@ -30,6 +30,7 @@ export interface FoundDeletions extends Omit<ChosenDeletions, 'earlier'> {
   /** The search has read the deletions after this revision, apart from its gaps. */
   readonly until: bigint;
   readonly gaps: KeySearch['deleted']['gaps'];
+  readonly recreated: KeySearch['deleted']['recreated'];
   readonly unread: Unread;
 }
 
@@ -68,6 +69,7 @@ export async function findDeletions(context: JobContext, query: DeletionSearch):
   const { keys, valueless, leased } = deleted.choose(filter);
   const deletion = keys.length === 0 ? undefined : summaryOf(keys);
   const limits = { until: deleted.until, gaps: [...deleted.gaps], unread: unreadOf(running, stored, past) };
+  const recreated = [...deleted.recreated];
 
   // Add earlier deletions and times to the preview. What fails here does not limit the chosen keys.
   if (isSettledInEtcd && !isSingleKey) await tryBriefly((limited) => search.readEarlier(past, limited), signal);
@@ -75,7 +77,7 @@ export async function findDeletions(context: JobContext, query: DeletionSearch):
   const listed = deletion === undefined ? earlier : [deletion, ...earlier];
   await tryBriefly((limited) => readTimes(past, listed, limited), signal);
 
-  return { keys, valueless, leased, deletion, earlier, from, past, ...limits };
+  return { keys, valueless, leased, deletion, earlier, from, past, recreated, ...limits };
 }
 
 /** Returns the stored data, if some of the values come from it. */

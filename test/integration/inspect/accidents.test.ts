@@ -164,10 +164,12 @@ test('plain keys that were deleted before the newest backup are put back by the 
   await compact();
   const missing = await call('get latest /routes/12 --put --yes');
   expect((await follow(missing)).stderr).toContain('confirmation required');
-  expect((await follow(missing, '--yes')).stdout).toContain('1 of 1 restored');
+  // No source has the revisions since the backup, so the command that names the deletion comes next.
+  const unnamed = await follow(missing, '--yes');
+  expect((await follow(unnamed, '--yes')).stdout).toContain('1 of 1 restored');
   const asked = await call('get latest /routes/ --put-prefix --yes');
   expect(asked).toMatchObject({ code: 0, stdout: expect.stringContaining('nothing to put') });
-  await follow(asked, '--yes');
+  await follow(await follow(asked, '--yes'), '--yes');
   expect(await cluster.etcdctl(['get', '--prefix', '/routes/', '--print-value-only'])).toBe('11\n12\n21\n');
 });
 

@@ -263,11 +263,11 @@ describe('undelete', () => {
       expect(await state()).toBe('a=old b=old');
     });
 
-    test('finds them in the history of a later backup', async () => {
+    test('finds them in the history of a later backup, which a gap of one revision follows', async () => {
       await loseKeys();
-      await warden.backup();
-      await put('/tick', '');
-      await compact();
+      const backup = await warden.backup();
+      if ((await revision()) === BigInt(backup.revision)) await put('/tick', '');
+      await cluster.etcdctl(['compact', '--physical', String(BigInt(backup.revision) + 1n)]);
       expect(await withStore('undelete /app/ --prefix --yes')).toMatchObject({ code: 0 });
       expect(await state()).toBe('a=old b=new c=new');
     });
@@ -291,7 +291,7 @@ describe('undelete', () => {
       await compact();
       const refusal = await withStore('undelete /app/a --yes');
       expect([refusal.code, await state()]).toEqual([14, '']);
-      await follow(refusal, 'undelete');
+      await follow(await follow(refusal, 'undelete'), 'undelete[^`]*--revision');
       expect(await state()).toBe('a=second');
     });
 
@@ -308,6 +308,33 @@ describe('undelete', () => {
     });
   });
 
+  test.each(['/app/a', '/app/ --prefix'])('%s --yes refuses a deletion that a gap follows, until it is named', async (target) => {
+    await put('/app/a', 'first');
+    await remove('/app/a');
+    await warden.backup();
+    await put('/app/a', 'second');
+    await remove('/app/a');
+    await put('/tick', '');
+    await compact();
+    const refusal = await withStore(`undelete ${target} --yes`);
+    expect([refusal.code, refusal.stderr, await state()]).toEqual([14, expect.stringContaining('may be a newer deletion'), '']);
+    expect([(await follow(refusal, 'undelete')).code, await state()]).toEqual([0, 'a=first']);
+  });
+
+  test.each([
+    ['old', 14, 'a=old'],
+    ['new', 0, 'a=new done=job'],
+  ])('after a compaction, recognizes a second run by the value that is back: %s', async (value, code, expected) => {
+    await put('/app/done', 'job');
+    await put('/app/a', 'old');
+    const backup = await warden.backup();
+    await remove('/app/done', '/app/a');
+    await put('/app/a', value);
+    await storeChangesSince(backup, cluster, warden);
+    await compact();
+    expect([(await withStore('undelete /app/ --prefix --yes')).code, await state()]).toEqual([code, expected]);
+  });
+
   test('names the backups under `default` if the own name has none', async () => {
     await put('/app/a', 'last');
     await removeAll();
@@ -316,7 +343,7 @@ describe('undelete', () => {
     await compact();
     const nothing = await withStore('undelete /app/a --yes');
     expect(nothing).toMatchObject({ code: 10, stderr: expect.stringMatching(/has backups under the cluster\s+name\s+default/) });
-    await follow(nothing, 'undelete[^`]*--cluster default');
+    await follow(await follow(nothing, 'undelete[^`]*--cluster default'), 'undelete[^`]*--revision');
     expect(await state()).toBe('a=last');
   });
 

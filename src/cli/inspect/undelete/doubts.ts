@@ -15,6 +15,8 @@ export interface DoubtText {
   readonly hint: string;
   /** Completes the question of the prompt. */
   readonly question: string;
+  /** The message replaces the warning about a gap. */
+  readonly namesGap?: boolean;
 }
 
 /** @param put the `get` that writes the same values */
@@ -39,6 +41,15 @@ export function doubtText(invocation: UndeleteInvocation, doubt: Doubt, deletion
         hint: `To undo the older one: \`${commandFor(invocation, revisions)}\``,
         question: 'although a newer backup was not searched',
       };
+    case 'later-gap': {
+      const gap = `there may be a newer deletion than that at revision ${deletion.last}: no source has all of revisions ${doubt.gap.first} to ${doubt.gap.last}`;
+      return {
+        message: [gap, ...unreadParts(invocation, doubt.unread)].join('; '),
+        hint: `To undo the known one: \`${commandFor(invocation, revisions)}\``,
+        question: 'although a newer deletion may be unknown',
+        namesGap: true,
+      };
+    }
     case 'before-since':
       return beforeSinceText(invocation, deletion);
   }

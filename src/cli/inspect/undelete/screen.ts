@@ -30,7 +30,7 @@ interface Shown {
 
 export function keysScreen(invocation: UndeleteInvocation, { found, deletion, doubts }: Shown): PutScreen {
   const { past, keys } = found;
-  const warnings = [...doubts.map(({ message }) => message), ...limitWarnings(invocation, found, deletion)];
+  const warnings = [...doubts.map(({ message }) => message), ...limitWarnings(invocation, { found, deletion, doubts })];
   const maxRows = invocation.options.dryRun === true ? Infinity : MAX_ROWS;
   const shortTable = <Row>(columns: readonly Column<Row>[], rows: readonly Row[]): Text => [
     table(columns, rows.slice(0, maxRows)),
@@ -84,7 +84,7 @@ function keyColumns({ keys }: FoundDeletions, { first, last }: DeletionGroup): C
 }
 
 /** Says where the search was blind. */
-function limitWarnings(invocation: UndeleteInvocation, found: FoundDeletions, deletion: DeletionGroup): string[] {
+function limitWarnings(invocation: UndeleteInvocation, { found, deletion, doubts }: Shown): string[] {
   const { valueless, gaps, from, until, unread } = found;
   const gap = gaps.find(({ first }) => first > deletion.last || (from !== undefined && first > deletion.first));
   const reasons = unreadParts(invocation, unread)
@@ -94,6 +94,7 @@ function limitWarnings(invocation: UndeleteInvocation, found: FoundDeletions, de
     valueless > 0 &&
       `${count(valueless, 'more key was', 'more keys were')} deleted, but no source has ${plural(valueless, 'its value', 'their values')}`,
     gap !== undefined &&
+      !doubts.some(({ namesGap }) => namesGap) &&
       `no source has revisions ${gap.first} to ${gap.last}, so keys that were written and deleted then are unknown${reasons}`,
     from !== undefined &&
       from <= until &&
