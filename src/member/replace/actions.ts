@@ -296,7 +296,10 @@ async function waitUntilConfigured(settings: JoinSettings, manager: LocalService
 }
 
 async function check(member: Member, name: string, state: ReplaceState, run: StepContext): Promise<StepNote[]> {
-  const { verdict, message } = await run.lock(`comparison of ${name} with the other members`, () => compareHashes(state.view, run));
+  // The step reports the result.
+  const progress: typeof run.context.progress = (event) => run.context.progress({ ...event, finished: false });
+  const options = { ...run, context: { ...run.context, progress } };
+  const { verdict, message } = await run.lock(`comparison of ${name} with the other members`, () => compareHashes(state.view, options));
   if (verdict === 'differ')
     throw new WardenError('surprise', `${name} has rejoined, but the members have different data: ${message}`, {
       hint: 'first determine which members have the correct data; `etcd-warden status` shows the alarms',
