@@ -26,6 +26,7 @@ export function normalize(line: string): string {
     .replaceAll(/\b\d+m(?:\d+s)?\b/g, 'N')
     .replaceAll(/\bm\d(?:, m\d)*(?: \(leader\))?/g, 'MEMBER')
     .replaceAll(/\d+(?:\.\d+)?(?: ?(?:ms|s|B|KiB|MiB|GiB)\b)?/g, 'N')
+    .replaceAll('N backups', 'N backup')
     .replaceAll(/\s+/g, ' ')
     .trim();
 }

@@ -60,7 +60,7 @@ test('a wrong scheme is reported as such, not as lost quorum', async () => {
   for (const [endpoint, what, right] of wrong) {
     for (const [command, code, text] of await runCommands(endpoint)) {
       if (command.startsWith('restore')) continue;
-      expect(text, command).toContain(`${endpoint} ${what} hint: use ${right}`);
+      expect(text, command).toMatch(new RegExp(`${endpoint} ${what} (?:hint|next): use ${right}`));
       expect(text, command).not.toMatch(/quorum|start etcd/i);
       expect([command, code]).toEqual([command, 1]);
     }

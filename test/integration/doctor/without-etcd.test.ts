@@ -49,6 +49,7 @@ describe.runIf(canMount)('on a k3s server with SQLite', () => {
 
   test('the outage of another etcd on that host, which has backups, is still an outage', () => {
     expect(read('outage')).toContain('cannot reach etcd from here');
-    expect(read('outage')).toContain('etcd-warden recover');
+    expect(read('outage')).toContain('next: start etcd');
+    expect(read('outage')).toContain('--verbose shows the steps if the members cannot be started');
   });
 });

@@ -7,7 +7,7 @@ import { applyRetention } from '../../../src/retention/apply.ts';
 import type { RetentionBackup, RetentionPolicy } from '../../../src/retention/types.ts';
 import { DAY_MS, HOUR_MS } from '../../../src/util/units.ts';
 import { variants } from '../../../tools/programs.ts';
-import { CHART, configFileOf, extractLastChart, render } from '../../support/kubernetes/kube-chart.ts';
+import { CHART, configFileOf, extractChart, RELEASE_2, render } from '../../support/kubernetes/kube-chart.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { loadText, type Values } from './chart-settings.ts';
 
@@ -66,16 +66,16 @@ const HISTORIES = [HOUR_MS / 4, HOUR_MS, DAY_MS, 7 * DAY_MS].map((stepMs) =>
 );
 
 let directory: string;
-let lastChart: string;
+let oldChart: string;
 /** With `--reuse-values`, Helm renders the new templates with the values of the installed chart instead of its own. */
 let reusingChart: string;
 
 beforeAll(async () => {
   directory = temporaryDirectory('chart-retention');
-  lastChart = await extractLastChart(join(directory, 'last'));
+  oldChart = await extractChart(RELEASE_2, join(directory, 'old'));
   reusingChart = join(directory, 'reusing');
   cpSync(CHART, reusingChart, { recursive: true });
-  copyFileSync(join(lastChart, 'values.yaml'), join(reusingChart, 'values.yaml'));
+  copyFileSync(join(oldChart, 'values.yaml'), join(reusingChart, 'values.yaml'));
 });
 
 afterAll(() => removeDirectory(directory));
@@ -107,7 +107,7 @@ const CASES = DEFAULTS.flatMap((retention) => variants<Helm>(['helm'], ['helm-3'
 
 test.each(CASES)('with the defaults $retention, $helm loses no backup, also with --reuse-values', async ({ retention, helm }) => {
   const [before = {}, ...upgrades] = await Promise.all(
-    [lastChart, CHART, reusingChart].map((chart) => renderPolicies(chart, retention, helm)),
+    [oldChart, CHART, reusingChart].map((chart) => renderPolicies(chart, retention, helm)),
   );
   expect(Object.keys(before)).toHaveLength(Object.keys(CLUSTERS).length * Object.keys(STORES).length);
   for (const [name, policy] of Object.entries(before)) {

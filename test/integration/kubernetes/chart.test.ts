@@ -12,7 +12,16 @@ import { program, variants } from '../../../tools/programs.ts';
 import { EVALUATION_INTERVAL } from '../../support/alert-cases.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { startApiserver, type Apiserver } from '../../support/kubernetes/kube-apiserver.ts';
-import { CHART, extractLastChart, podTemplateOf, render, type Manifest, type PodTemplate } from '../../support/kubernetes/kube-chart.ts';
+import {
+  CHART,
+  extractChart,
+  podTemplateOf,
+  RELEASE_2,
+  render,
+  type Manifest,
+  type PodTemplate,
+} from '../../support/kubernetes/kube-chart.ts';
+import { LAST_RELEASE } from '../../support/releases.ts';
 import { run } from '../../support/processes.ts';
 import { runPromtool } from '../../support/promtool.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
@@ -127,7 +136,7 @@ describe('the API server', () => {
     }));
     await apply({ apiVersion: 'v1', kind: 'List', items: namespaces });
     await server.kubectl(['create', 'namespace', 'backups']);
-    lastChart = await extractLastChart(join(directory, 'last'));
+    lastChart = await extractChart(LAST_RELEASE, join(directory, 'last'));
     await server.kubectl(['wait', '--for=condition=Established', 'crd', '--all']);
   });
 
@@ -168,7 +177,7 @@ describe('the API server', () => {
   ])(
     'upgrades a release of the last chart in place with its values, and keeps keepWithin and the volume of the change log: %s',
     async (mode, object, volume, usual) => {
-      const given = `mode=${mode},sidecar.open=true,config.stores.offsite.type=s3,config.stores.offsite.bucket=b,config.clusters.main.endpoints={https://10.0.0.1:2379},config.clusters.main.changes.keep=7d`;
+      const given = `mode=${mode},sidecar.open=true,config.stores.offsite.type=s3,config.stores.offsite.bucket=b,config.clusters.main.endpoints={https://10.0.0.1:2379},config.clusters.main.changes.keep=7d,clusterDefaults.retention.keepMonthly=12`;
       const upgrade = async (before: 'helm' | 'helm-3', after: 'helm' | 'helm-3'): Promise<void> => {
         const namespace = `--namespace=${mode}-${before}-${after}`;
         const read = async (): Promise<Manifest> =>
@@ -191,11 +200,12 @@ describe('the API server', () => {
   );
 
   test.each(variants<'helm' | 'helm-3'>(['helm'], ['helm-3']))(
-    'with %s, the steps of the changelog upgrade a release that has image.hasRunOnce and no retention rule',
+    'with %s, the upgrade steps of 3.0.0 work for a release that has image.hasRunOnce and no retention rule',
     async (helm) => {
       const call = (...args: string[]) => run(program(helm), [...args, `--namespace=steps-${helm}`], { env: server.env });
       const given = 'mode=control-plane,config.stores.offsite.type=s3,config.stores.offsite.bucket=b,image.hasRunOnce=true';
-      await call('install', 'backups', lastChart, '--create-namespace', '--set', given);
+      const oldChart = await extractChart(RELEASE_2, join(directory, `old-${helm}`));
+      await call('install', 'backups', oldChart, '--create-namespace', '--set', given);
       const upgrade = (...flags: string[]) => call('upgrade', 'backups', CHART, '--reset-then-reuse-values', ...flags);
       await expect(upgrade()).rejects.toThrow('hasRunOnce');
       await expect(upgrade('--set=image.hasRunOnce=null')).rejects.toThrow('--set clusterDefaults.retention.keepMonthly=12');

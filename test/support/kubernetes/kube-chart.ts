@@ -4,15 +4,18 @@ import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { program } from '../../../tools/programs.ts';
 import { run } from '../processes.ts';
-import { extractCommit, LAST_RELEASE } from '../releases.ts';
+import { extractCommit } from '../releases.ts';
 
 const CHART_PATH = 'deploy/helm/etcd-warden';
 export const CHART = join(import.meta.dirname, '../../..', CHART_PATH);
 
-/** @returns the path of the last release's chart */
-export async function extractLastChart(directory: string): Promise<string> {
+/** 2.0.0, the last release whose chart pruned without a keep rule of the user. Its upgrade steps still hold. */
+export const RELEASE_2 = '2765dcd8';
+
+/** @returns the path of that release's chart */
+export async function extractChart(commit: string, directory: string): Promise<string> {
   mkdirSync(directory, { recursive: true });
-  await extractCommit(LAST_RELEASE, directory);
+  await extractCommit(commit, directory);
   return join(directory, CHART_PATH);
 }
 
