@@ -6,7 +6,7 @@ import { accessOf, voterFallbackAccess } from '../etcd/client/access.ts';
 import { openCoordination } from '../etcd/coordination/coordination.ts';
 import type { Holder } from '../etcd/coordination/leased-key.ts';
 import type { ClusterView } from '../etcd/types.ts';
-import { isMajorityDown } from '../etcd/cluster/voters.ts';
+import { isHealthy, isMajorityDown } from '../etcd/cluster/voters.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 
 export interface WorkReport {
@@ -24,6 +24,8 @@ export interface WorkReport {
 
 /** The timeout for reading four keys from one or two members. */
 const READ_TIMEOUT_MS = 3_000;
+/** If every member has just served a read, none hangs, and a delay is rather due to this host. */
+const HEALTHY_READ_TIMEOUT_MS = 10_000;
 
 /** Rejects only if the signal aborts. */
 export async function readHolders(
@@ -37,13 +39,14 @@ export async function readHolders(
   const knownMembers = members.map(({ endpoint, learner, reachable }) => ({ endpoint, voter: !learner, reachable }));
   const access = voterFallbackAccess(configured, knownMembers);
   const coordination = openCoordination(access ?? configured, { keyPrefix: cluster.keyPrefix, clusterId, logger });
-  const readSignal = abortAfter(READ_TIMEOUT_MS, signal);
+  const timeoutMs = members.every(isHealthy) ? HEALTHY_READ_TIMEOUT_MS : READ_TIMEOUT_MS;
+  const readSignal = abortAfter(timeoutMs, signal);
   try {
     const [holders, lastServedMs] = await Promise.all([coordination.readHolders(readSignal), coordination.readLastServedMs(readSignal)]);
     return { ...holders, lastServedMs, error: undefined };
   } catch (error) {
     signal.throwIfAborted();
-    const reason = isTimeUp(readSignal) ? `etcd did not respond within ${READ_TIMEOUT_MS / 1000} s` : asError(error).message;
+    const reason = isTimeUp(readSignal) ? `etcd did not respond within ${timeoutMs / 1000} s` : asError(error).message;
     return { elected: undefined, lock: undefined, error: reason };
   } finally {
     await coordination.close();
