@@ -396,7 +396,7 @@ describe('the configuration', () => {
       ]) {
         const other = await call(args);
         expect(other.code).not.toBe(2);
-        expect(other.errLines[0], args[0]).toContain(`: ${zone} ${warning}`);
+        expect(other.errLines.join('\n'), args[0]).toContain(`: ${zone} ${warning}`);
       }
     });
 
@@ -743,7 +743,7 @@ describe('status and healthcheck', () => {
     const path = seeded((store) => void seedBackup(store, { time: at(1) }));
     const { code, printed } = await call(['status', '--endpoints', 'http://127.0.0.1:1', '--from', path]);
     expect(code).toBe(1);
-    expect(printed[0]).toMatch(/^cluster prod: /);
+    expect(printed[0]).toMatch(/^problem: cannot reach etcd from here\n/);
     expect(printed[0]).toMatch(/newest verified backup: 20261120T01\S+, \S+ ago/);
   });
 

@@ -43,7 +43,8 @@ async function recoverOnFirst(cluster: Cluster, lost: readonly Member[], clockAh
   const [store, file] = [join(directory, 'store'), join(directory, 'snapshot.db')];
   const on = ({ endpoint }: Member, ...args: string[]) => runInProcess([...args, '--endpoints', endpoint, '--json']);
   expect(await on(m1, 'backup', '--to', store)).toMatchObject({ code: 0 });
-  const old = await probeCluster(cluster.access());
+  // Concurrent tests load the product in this process, which can block it for seconds.
+  const old = await probeCluster({ ...cluster.access(), dialTimeoutMs: 10_000 });
   const revision = String(await cluster.revision());
   await cluster.etcdctl(['snapshot', 'save', file], { endpoints: [m1.endpoint] });
   await Promise.all([m1, ...lost].map((member) => member.kill()));
