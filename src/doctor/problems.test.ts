@@ -42,6 +42,12 @@ test('a problem has no step while a more urgent one is open', () => {
   expect(problemsOf([rolling, down]).map(({ steps }) => titlesOf(steps))).toEqual([['start etcd'], []]);
 });
 
+test('a full disk keeps its step during an outage, because etcd would exit again', () => {
+  const full: Finding = { code: 'member-disk-low', measured: '2 MiB are free', steps: [{ title: 'make room', commands: [] }] };
+  const outage: Finding = { code: 'no-quorum', measured: 'no member responds', steps: [START] };
+  expect(problemsOf([full, outage]).map(({ steps }) => titlesOf(steps))).toEqual([['start etcd'], ['make room']]);
+});
+
 test('the remedy leads a finding that has only further steps', () => {
   const [problem] = problemsOf([{ code: 'quotas-differ', measured: 'm1 has less', steps: [RECOVER] }]);
   expect(titlesOf(problem!.steps)).toEqual(['set the same --quota-backend-bytes on all members']);

@@ -33,6 +33,8 @@ const URGENT: readonly (readonly FindingCode[])[] = [
   ['generation-unaccepted', 'certificate-expires-very-soon', 'endpoint-silent', 'member-disk-low'],
 ];
 export const OUTAGE_CODES: ReadonlySet<FindingCode> = new Set(URGENT.slice(0, 2).flat());
+/** A member that is started on a full disk exits again. */
+const URGENT_IN_OUTAGE: readonly FindingCode[] = [...OUTAGE_CODES, 'member-disk-low'];
 
 /**
  * Returns the next steps in order.
@@ -49,7 +51,7 @@ export function urgentFindings(findings: readonly Finding[]): Finding[] {
   // While two clusters run, nothing else is repaired: not even a lost quorum.
   const twoClusters = findings.filter(({ code }) => FINDINGS[code].urgent === true);
   if (twoClusters.length > 0) return twoClusters;
-  const codes = findings.some(isOutage) ? [...OUTAGE_CODES] : URGENT.flat();
+  const codes = findings.some(isOutage) ? URGENT_IN_OUTAGE : URGENT.flat();
   const causes = findings.filter(({ role }) => role === 'cause');
   const open = findings.filter((finding) => finding.role === undefined && !isCovered(finding, findings));
   return [...causes, ...codes.flatMap((code) => open.filter((finding) => urgencyOf(finding) === code))];
