@@ -44,7 +44,7 @@ test.concurrent('a cluster that was rolled back and has passed its old revision 
   expect(status.stdout).toMatch(new RegExp(`^problem: .*may have lost.*etcd-warden (recover|restore) ${id}`, 's'));
   // The stores would look the same if a copied VM had taken that backup.
   expect(status.stdout).toMatch(
-    new RegExp(`1\\. make sure that backup ${id}.*host ${hostname()} took ${id}.*etcd-warden diff.*\\n2\\. `, 's'),
+    new RegExp(`step 1: make sure that backup ${id}.*etcd-warden diff.*host ${hostname()} took ${id}.*step 2: `, 's'),
   );
   {
     const off = { schedule: 'off' };
