@@ -5,10 +5,9 @@ import { type Text, withWholeCommands } from './text.ts';
 
 type Warnings = Manifest['warnings'];
 
-/** These hold for every backup until the setup changes. Once a backup has explained one, a line is enough. */
+/** These hold for every backup until the setup changes. Once a backup has explained one, a line is enough, unless backups get lost. */
 const REMINDERS: Readonly<Record<string, string>> = {
   'shared-device': "backups are still written to etcd's disk",
-  'store-ephemeral': 'a store is still not on a persistent volume',
   'control-plane-keys-missing': 'the keys that rebuild Kubernetes are still not backed up',
   'encryption-config-not-stored': "the API server's encryption keys are still not backed up",
   'encryption-keys-untried': "the API server's encryption keys are still not tested",
