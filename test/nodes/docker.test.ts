@@ -244,7 +244,8 @@ describe('on the host', () => {
       await project.sh('docker compose down -v');
       const advice = await outputOf(project, 'etcd-warden status --verbose --from ./backups');
       expect(advice).toContain('tutorials/compose.md');
-      expect(advice).not.toMatch(/etcd-warden recover(?! --plan)/);
+      // The finding's general remedy names the command in backticks. No step has it.
+      expect(advice).not.toMatch(/(?<!`)etcd-warden recover(?! --plan)/);
       const plan = await outputOf(project, `${PLAN} --platform docker`);
       expect(plan).toContain('tutorials/compose.md');
       expect(plan).not.toMatch(/docker (?:start|stop)/);

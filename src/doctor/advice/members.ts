@@ -253,7 +253,7 @@ export const learnerSteps: Adviser = ({ subject }, facts) => {
   return [...(isAllowed('promote') ? [promote] : []), ...(isAllowed('remove') ? [remove] : [])];
 };
 
-// Advice for an etcd under Docker, which the host may not reach, and which `recover` does not support.
+// Advice for an etcd under Docker, which the host may not reach.
 
 const NEIGHBOR_NOTE = `if that is another project's etcd, do not send it your credentials. Yours is then down: start it, or restore it (docs/guides/recovery.md; under Compose, ${COMPOSE_TUTORIAL})`;
 
