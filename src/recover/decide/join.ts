@@ -20,8 +20,6 @@ export function joinStartOf(journal: PastRun | undefined, joinHost: string): Joi
   if (run === undefined || !isHalfway(run)) return 'new';
   if (run.mode === 'join' || run.rebuild.controlPlane !== undefined) return unfinishedRefusal(run);
   if (run.mayHaveServed !== true) return 'take-back';
-  // The stores name a cluster that lacks its own record so far. Nothing could join it, if this run were dropped.
-  if (run.rebuild.verifiesInPlace === true && !run.done.includes('check')) return unfinishedRefusal(run);
   // Until it has stopped etcd, an undo has moved no data, and a later recovery can still rule it out.
   return isTakenBack(run) ? unfinishedRefusal(run) : 'new';
 }
@@ -42,6 +40,7 @@ export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | Noth
   const mayJoinParallel = !hasRecovered && !mayHaveOwnQuorum(facts);
   const found = mayJoinParallel ? target.found : withoutParallel(target.found, host.clusterId);
   if (found.kind === 'barred') return new Refusal('disputed', found.refusal.message, found.refusal.hint ?? '');
+  if (owesRecord(journal) && found.kind !== 'successor') return unfinishedRefusal(journal!);
   if (found.kind === 'unrelated') return isFinal ? unrelatedRefusal(endpoint, found, { name: host.name, hasRecovered }) : probeTarget;
   const isRepeatedCommand = found.kind === 'same' && !isAnnounced && isHealthyAfterJoin(facts);
   if (isRepeatedCommand) return isFinal ? { action: 'none', why: 'joined' } : probeTarget;
@@ -54,6 +53,15 @@ export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | Noth
     succession: found.kind === 'successor' ? found.origin : undefined,
     endsQuorum: situation !== undefined && isNeededForQuorum(situation),
   };
+}
+
+/**
+ * Whether the stores name this host's new cluster, which lacks its own record so far. Nothing could join it if the run were
+ * dropped, so only a later recovery may end the run.
+ */
+function owesRecord(run: PastRun | undefined): boolean {
+  const mayBeInStores = run?.mode === 'rebuild' && isHalfway(run) && run.mayHaveServed === true;
+  return mayBeInStores && run.rebuild.verifiesInPlace === true && !run.done.includes('check');
 }
 
 /** Only a member that was left behind may change to a parallel recovery. Between two that work, the operator has to choose. */

@@ -239,6 +239,29 @@ test('the advice finishes an interrupted undo whose cluster has got a member wit
   expect(script.writable()).toHaveLength(1);
 });
 
+describe('a recovery that is interrupted before its check in place', () => {
+  function interruptOnN2(): Script {
+    const script = new Script(2);
+    script.world.verifiesInPlace = true;
+    script.suffer('n1', 'stops etcd');
+    script.recover('n2', OWN_DATA, ({ journal }) => journal?.done.includes('start-etcd') === true);
+    script.suffer('n2', 'kills recover', 'stops etcd');
+    return script;
+  }
+
+  test('is not dropped for a join, because nothing could join its cluster then', () => {
+    expect(interruptOnN2().recover('n2', '--join n1')).toContain('a different recovery on this host has not finished');
+  });
+
+  test('ends with the join of a recovery that has superseded it', () => {
+    const script = interruptOnN2();
+    script.recover('n1', `${OWN_DATA} --lost ${script.clusterOn('n2')}`);
+    script.revive('n2');
+    script.recover('n2', '--join n1');
+    expect(script.writable()).toEqual(['n1,n2']);
+  });
+});
+
 test('a host whose undo has only begun joins the recovery that has superseded its cluster since', () => {
   const script = new Script(2);
   recoverOnN1(script, ['n2']);
