@@ -39,7 +39,8 @@ test('one member is repaired after it has exited and lost its data, and what is 
   const endpoints = [b3, b1, b2].map(({ host }) => `https://${host.address}:2379`).join();
   const flags = [...DEAD, '--member', 'b3', '--initial-advertise-peer-urls', `https://${b3.host.address}:2380`, '--endpoints', endpoints];
   const forgetful: Hands = { stop: () => b3.stop(), start: () => b3.start() };
-  expect(await operate(b3.host, flags, forgetful, { code: 1 })).toContain('started with the wrong initial-cluster-state');
+  // As the removed member, it exits within moments.
+  expect(await operate(b3.host, flags, forgetful, { code: 1 })).toMatch(/started with the wrong initial-cluster-state|has exited again/);
   await operate(b3.host, flags, b3);
   expect([await b3.read('key'), await b3.listVoters()]).toEqual(['newest', ['b1', 'b2', 'b3']]);
 });

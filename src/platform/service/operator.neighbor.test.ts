@@ -1,5 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { readLaunch } from '../instances/launch.ts';
+import { readIdentity } from '../instances/list.ts';
 import { readEtcdProcesses } from '../instances/processes.ts';
 import { type OperatedEtcd, operatorService } from './operator.ts';
 
@@ -12,6 +13,7 @@ vi.mock(import('../instances/endpoints.ts'), async (original) => ({
   ...(await original()),
   isInOtherNetwork: () => Promise.resolve(false),
 }));
+vi.mock(import('../instances/list.ts'), () => ({ readIdentity: vi.fn<typeof readIdentity>() }));
 
 /** All have etcd's default name and URLs. */
 async function launchOn(dataDir: string): Promise<OperatedEtcd['launch']> {
@@ -28,4 +30,12 @@ test.each([
   const etcd = { label: 'etcd', launch: await launchOn('/missing/own'), hasOwnNetwork };
   const service = operatorService(etcd, { print: () => undefined, progress: () => undefined, waitMs: 0 });
   expect(await service.isStarted(new AbortController().signal)).toBe(isStarted);
+});
+
+test('an etcd that exits between two polls is noticed by the WAL that it leaves', async () => {
+  vi.mocked(readEtcdProcesses).mockResolvedValue([]);
+  vi.mocked(readIdentity).mockResolvedValueOnce(undefined).mockResolvedValue({ clusterId: 'c1', memberId: 'a1' });
+  const etcd = { label: 'etcd', launch: await launchOn('/missing/own') };
+  const service = operatorService(etcd, { print: () => undefined, progress: () => undefined, waitMs: 3_600_000 });
+  await expect(service.start(new AbortController().signal)).rejects.toThrow('etcd was started on /missing/own, and has exited again');
 });

@@ -8,6 +8,7 @@ import { assignment, quote } from '../../util/quote.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { AGAIN, poll } from '../../util/waiting.ts';
 import { isInOtherNetwork } from '../instances/endpoints.ts';
+import { readIdentity } from '../instances/list.ts';
 import { type EtcdProcess, haveSameDirectories, listProcesses, readEtcdProcesses } from '../instances/processes.ts';
 import type { Launch } from '../instances/types.ts';
 import { configFileOf, isSet, type Setting, settingOf, variableOf } from '../settings.ts';
@@ -56,14 +57,31 @@ export function operatorService(etcd: OperatedEtcd, operator: Operator): EtcdSer
     planEdits: () => Promise.resolve([]),
     stop: (signal) => waitUntilStopped(etcd, operator, signal),
     async start(signal, changes = []) {
+      const hadWal = await hasWal(etcd);
       if (!(await isStarted(signal))) operator.print(startRequestOf(etcd, changes));
-      await waitFor('start', etcd, operator, signal, () => isStarted(signal));
+      await waitFor('start', etcd, operator, signal, async () => {
+        // With the old cluster's settings, etcd can exit between two polls. The WAL that it leaves spoils each later start.
+        const hasRun = !hadWal && (await hasWal(etcd));
+        if (await isStarted(signal)) return true;
+        if (hasRun) throw earlyExitError(etcd);
+        return false;
+      });
       await checkStarted(etcd, changes, signal);
       operator.progress({ step: 'start-etcd', message: `waiting until ${etcd.label} serves` });
     },
     findExit: async (_, signal) => ((await isStarted(signal)) ? undefined : 'has exited'),
     readLog: async (signal, sinceMs) => (await withLogFiles([], etcd.launch.logFiles ?? [], signal, sinceMs)).lines,
   };
+}
+
+async function hasWal({ launch }: OperatedEtcd): Promise<boolean> {
+  return (await readIdentity(launch)) !== undefined;
+}
+
+function earlyExitError({ launch }: OperatedEtcd): WardenError {
+  return new WardenError('surprise', `etcd was started on ${pathsText(launch)}, and has exited again`, {
+    hint: 'check its log and its settings. Then run the same command again, which moves its new data aside',
+  });
 }
 
 function directoriesOf({ launch }: OperatedEtcd): string[] {
