@@ -19,6 +19,8 @@ import { expectScreen, type Replacement, screenOf } from '../../support/screens.
 import { temporaryDirectory } from '../../support/watchdog.ts';
 
 const LINES = 30;
+/** The rejected batch of 1 MB must be a small share of it, or the advice is only to disarm NOSPACE. */
+const QUOTA = 32 * 1024 ** 2;
 /** The leader, the fullest member and the figures differ from run to run. */
 const VOLATILE: readonly Replacement[] = [
   [/\b(leader|matches) m\d\b/g, '$1 m1'],
@@ -92,7 +94,7 @@ async function restore(members: readonly Member[], initialCluster: string): Prom
 beforeAll(async () => {
   // This check measures the load of the host that runs the tests.
   vi.spyOn(leadership, 'run').mockResolvedValue(reportOf('leadership', { measured: 'm1 is the leader', findings: [] }));
-  cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: 4 * 1024 ** 2, flags: STABLE_LEADER });
+  cluster = await startCluster({ minor: '3.6', members: 3, quotaBackendBytes: QUOTA, flags: STABLE_LEADER });
   directory = temporaryDirectory('screens');
   configure();
   await cluster.etcdctl(['put', '/app/key', 'value']);
