@@ -17,6 +17,10 @@ const ISOLATED_TESTS = [
   'src/installed/identify-etcd.test.ts',
   'src/installed/unused-example.test.ts',
   'src/util/net/certificates.test.ts',
+  'src/platform/attempts/end-recovery.test.ts',
+  'src/platform/service/operator.neighbor.test.ts',
+  'src/recover/run/host.test.ts',
+  'src/recover/runbook/only-member.test.ts',
 ];
 /** These unit tests are simulations, or take as long as one. `npm run test:slow` runs them. */
 const LONG_TESTS = [
