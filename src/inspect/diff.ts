@@ -4,7 +4,7 @@
  */
 import type { KeyDirectory, KeyRange } from './types.ts';
 import { liveAt } from './revisions.ts';
-import { BATCH_BYTES, readValues, type UnreadValue, unreadValueOf } from './values.ts';
+import { inBatches, readValues, type UnreadValue, unreadValueOf } from './values.ts';
 
 export interface SideKey extends UnreadValue {
   readonly key: Buffer;
@@ -148,31 +148,18 @@ async function* withStoredValues<Key extends SideKey>(
 ): AsyncGenerator<Pair<Key>, void, undefined> {
   const readVerdicts = new Set<Verdict | undefined>([undefined, ...(options.readsValuesOf ?? [])]);
   const needsValues = (pair: Pair<Key>): boolean => readVerdicts.has(verdictWithoutValues(pair, options));
-  for await (const batch of inBatches(pairs, needsValues)) {
+  function bytesOf(pair: Pair<Key>): number {
+    const { before, after } = pair;
+    const held = (before?.heldBytes ?? 0) + (after?.heldBytes ?? 0);
+    const toRead = needsValues(pair) ? (before?.valueBytes ?? 0) + (after?.valueBytes ?? 0) : 0;
+    return held + toRead;
+  }
+  for await (const batch of inBatches(pairs, BATCH_KEYS, bytesOf)) {
     const wanted = batch.filter(needsValues);
     const befores = await readStoredValues(wanted, 'before', options.signal);
     const afters = await readStoredValues(wanted, 'after', options.signal);
     for (const pair of batch) yield { before: befores.get(pair) ?? pair.before, after: afters.get(pair) ?? pair.after };
   }
-}
-
-async function* inBatches<Key extends SideKey>(
-  pairs: AsyncIterable<Pair<Key>>,
-  needsValues: (pair: Pair<Key>) => boolean,
-): AsyncGenerator<Pair<Key>[], void, undefined> {
-  let batch: Pair<Key>[] = [];
-  let bytes = 0;
-  for await (const pair of pairs) {
-    const { before, after } = pair;
-    batch.push(pair);
-    bytes += (before?.heldBytes ?? 0) + (after?.heldBytes ?? 0);
-    if (needsValues(pair)) bytes += (before?.valueBytes ?? 0) + (after?.valueBytes ?? 0);
-    if (batch.length < BATCH_KEYS && bytes < BATCH_BYTES) continue;
-    yield batch;
-    batch = [];
-    bytes = 0;
-  }
-  yield batch;
 }
 
 /** Returns the keys of one side with their values in memory, if that side is a snapshot. */

@@ -5,7 +5,7 @@ import { readAhead } from '../store/read/read-ahead.ts';
 import type { KeyDirectory, KeyEntry, KeyRevision } from './types.ts';
 
 const BATCH_KEYS = 50_000;
-export const BATCH_BYTES = 8 * 2 ** 20;
+const BATCH_BYTES = 8 * 2 ** 20;
 /**
  * The number of reads between forced garbage collections. Decoded frames stay cached for a while, so they survive
  * young-generation collections.
@@ -77,20 +77,25 @@ export async function* readValues<Item extends UnreadValue>(
     }
     return Buffer.from(value);
   }
-  for await (const batch of inBatches(items)) {
+  for await (const batch of inBatches(items, BATCH_KEYS, ({ valueBytes }) => valueBytes ?? BATCH_BYTES)) {
     reads = 0;
     const values = await mapValues(batch, copy, signal);
     for (const [index, item] of batch.entries()) yield [item, values[index]!];
   }
 }
 
-async function* inBatches<Item extends UnreadValue>(items: AsyncIterable<Item> | Iterable<Item>): AsyncGenerator<Item[], void> {
+/** Ends a batch at `maxKeys` items, or once its values fill the memory that one batch may take. */
+export async function* inBatches<Item>(
+  items: AsyncIterable<Item> | Iterable<Item>,
+  maxKeys: number,
+  bytesOf: (item: Item) => number,
+): AsyncGenerator<Item[], void> {
   let batch: Item[] = [];
   let bytes = 0;
   for await (const item of items) {
     batch.push(item);
-    bytes += item.valueBytes ?? BATCH_BYTES;
-    if (batch.length < BATCH_KEYS && bytes < BATCH_BYTES) continue;
+    bytes += bytesOf(item);
+    if (batch.length < maxKeys && bytes < BATCH_BYTES) continue;
     yield batch;
     batch = [];
     bytes = 0;
