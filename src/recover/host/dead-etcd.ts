@@ -68,7 +68,7 @@ function namedDirectoriesOf({ name, dataDir, walDir }: DeadEtcdHints): Directori
   return { dataDir: expand(dataDir), walDir: walDir && expand(walDir) };
 }
 
-/** Whoever can write to a store chooses that path. So it counts only if it has this cluster's data, or nothing at all. */
+/** Any writer of a store can choose that path. So it counts only if it has this cluster's data, or nothing at all. */
 async function findBackedUpDirectory({ catalog, walDir }: DeadEtcdHints): Promise<Directories | undefined> {
   const dataDir = catalog?.backups.findLast(({ manifest }) => manifest.host === hostname())?.manifest.dataDir;
   if (catalog === undefined || dataDir === undefined) return undefined;

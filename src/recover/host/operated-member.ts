@@ -62,7 +62,7 @@ async function findTrustedBinary(pid: number): Promise<string | undefined> {
   return isTrusted && (await isSameFile('/', link, path)) ? path : undefined;
 }
 
-/** The data shows its owner best. A new volume belongs to root, whoever the container's user is. */
+/** The data shows its owner best. A new volume belongs to root, regardless of the container's user. */
 async function findUserOf({ config }: ContainerFiles, dataDir: string): Promise<string | undefined> {
   if (await hasData(dataDir)) return undefined;
   const user = textOf(partOf(config, 'Config', 'User'));
