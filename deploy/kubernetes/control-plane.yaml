@@ -98,7 +98,7 @@ spec:
           operator: Exists
       containers:
         - name: etcd-warden
-          image: etcd-warden:3.0.0
+          image: etcd-warden:4.0.0
           imagePullPolicy: IfNotPresent
           args: [run, --config=/etc/etcd-warden/config.yaml]
           terminationMessagePolicy: FallbackToLogsOnError

@@ -116,7 +116,7 @@ spec:
               operator: Exists
           containers:
             - name: backup
-              image: etcd-warden:3.0.0
+              image: etcd-warden:4.0.0
               imagePullPolicy: IfNotPresent
               args:
                 - run

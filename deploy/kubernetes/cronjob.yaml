@@ -106,7 +106,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: etcd-warden:3.0.0
+              image: etcd-warden:4.0.0
               imagePullPolicy: IfNotPresent
               args:
                 - run

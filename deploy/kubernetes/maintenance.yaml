@@ -90,7 +90,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: maintenance
-              image: etcd-warden:3.0.0
+              image: etcd-warden:4.0.0
               imagePullPolicy: IfNotPresent
               args:
                 - maintain

@@ -220,7 +220,7 @@ spec:
             - { name: data, mountPath: /var/lib/etcd }
         # This container must never make the etcd pod unready. It has no probes, and its PID 1 restarts the daemon instead of exiting.
         - name: etcd-warden
-          image: etcd-warden:3.0.0
+          image: etcd-warden:4.0.0
           imagePullPolicy: IfNotPresent
           command:
             - /nodejs/bin/node

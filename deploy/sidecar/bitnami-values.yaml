@@ -7,7 +7,7 @@
 
 # EDIT only this block. The endpoints, the certificates and the root password follow from the release's own values.
 etcdWarden:
-  image: etcd-warden:3.0.0
+  image: etcd-warden:4.0.0
   # A store that all pods share. Its keys are in the Secret etcd-warden.
   stores:
     offsite:

@@ -13,7 +13,7 @@ spec:
       containers:
         - name: etcd-warden
           # EDIT: your registry.
-          image: etcd-warden:3.0.0
+          image: etcd-warden:4.0.0
           # This container must never make the etcd pod unready. It has no probes, and this command restarts the daemon instead of exiting.
           command: [etcd-warden-sidecar]
           env:

@@ -2,8 +2,8 @@ apiVersion: v2
 name: etcd-warden
 description: Backs up, restores and maintains etcd clusters
 type: application
-version: 3.0.0
-appVersion: 3.0.0
+version: 4.0.0
+appVersion: 4.0.0
 kubeVersion: '>=1.27.0-0'
 keywords: [etcd, backup, restore, disaster-recovery, kubernetes]
 annotations:

@@ -30,7 +30,7 @@ export const definition = defineCommand({
       'one of three members; on the other hosts, use the ID of the same backup instead of --latest',
     ],
     [
-      'etcd-warden restore --latest --plan --manifest etcd.yaml --from s3://bucket/prefix --image registry.example.org/etcd-warden:3.0.0',
+      'etcd-warden restore --latest --plan --manifest etcd.yaml --from s3://bucket/prefix --image registry.example.org/etcd-warden:4.0.0',
       'etcd in a Kubernetes StatefulSet',
     ],
     [
