@@ -43,10 +43,11 @@ interface DoubtQuery {
 export async function findDoubts({ signal }: JobContext, query: DoubtQuery): Promise<Doubt[]> {
   const { found, deletion, sinceMs } = query;
   const specific = [staleDoubt(found), otherNameDoubt(query)].filter((doubt) => doubt !== undefined);
-  const aboutGaps = specific.length > 0 ? specific : [laterGapDoubt(query)];
-  const doubts = [await findRerunDoubt(query, signal), ...aboutGaps].filter((doubt) => doubt !== undefined);
+  const doubts = [await findRerunDoubt(query, signal), ...specific];
   if (mayBeOlderThan(sinceMs, deletion, found.past)) doubts.push({ kind: 'before-since' });
-  return doubts;
+  // A refusal names only the first doubt. The command for this one writes all chosen keys, so it comes last.
+  if (specific.length === 0) doubts.push(laterGapDoubt(query));
+  return doubts.filter((doubt) => doubt !== undefined);
 }
 
 async function findRerunDoubt(query: DoubtQuery, signal: AbortSignal): Promise<Doubt | undefined> {

@@ -321,6 +321,16 @@ describe('undelete', () => {
     expect([(await follow(refusal, 'undelete')).code, await state()]).toEqual([0, 'a=first']);
   });
 
+  test('--since --yes says that a deletion may be older, also if a gap follows it', async () => {
+    await put('/app/done', 'job');
+    await remove('/app/done');
+    await warden.backup();
+    for (const value of ['1', '2']) await put('/tick', value);
+    await compact();
+    const refusal = await withStore('undelete /app/ --prefix --since 1h --yes');
+    expect([refusal.code, refusal.stderr, await state()]).toEqual([14, expect.stringMatching(/may be older\s+than\s+--since/), '']);
+  });
+
   test.each([
     ['old', 14, 'a=old'],
     ['new', 0, 'a=new done=job'],
