@@ -94,7 +94,9 @@ export function overviewText(report: StatusReport): Text {
 
 function leadingText({ advice, faults, isVerbose }: StatusReport): Text {
   const { problems, otherFailures } = statusProblemsOf(advice.problems, faults);
-  return [otherFailures.map((failure) => titleLine(failure, true)), otherFailures.length > 0 && '', problemsText(problems, isVerbose)];
+  const withSteps = problemsText(problems, isVerbose);
+  const others = [otherFailures.map((failure) => titleLine(failure, true)), otherFailures.length > 0 && ''];
+  return problems.some(({ isFailure }) => isFailure) ? [withSteps, others] : [others, withSteps];
 }
 
 function etcdText({ name, etcd, host, maintenance, forecast, advice, nowMs, isVerbose }: StatusReport): Text {

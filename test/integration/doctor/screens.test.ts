@@ -178,3 +178,8 @@ test('NOSPACE', async () => {
     [/^(?:[\d.]+ \w+ are in use|writes:)[^]*?\n(?=\n)/gm, ''],
   ]);
 });
+
+test('without a store, status still leads with the problem of etcd', async () => {
+  const { text } = await screenOf(['status', '--no-config', '--endpoints', cluster.members[0]!.endpoint, '--quiet'], {});
+  expect(text.match(/^problem: .*/gm)).toEqual([expect.stringContaining('NOSPACE'), expect.stringContaining('no store was specified')]);
+});
