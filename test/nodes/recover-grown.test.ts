@@ -74,7 +74,7 @@ test('doctor and recover find the quorum of running peers', async () => {
   await Promise.all(peers.map((peer) => peer.sh('systemctl start etcd')));
   const { output } = await warden(first, ['doctor', '--verbose']);
   expect(output).toContain('2 of the 2 other members run, and they have a quorum');
-  expect(await recover(first, ['--dry-run'])).toContain('replace m1');
+  expect(await recover(first, ['--dry-run'])).toContain('Replace m1');
 });
 
 test('without the raft log and the .snap files, --endpoints leads to the peers', async () => {
