@@ -157,7 +157,9 @@ describe.each(Object.entries(OPERATIONS))('%s', (name, { only, run }) => {
   test('403 is not retried, and the hint names the missing role', async () => {
     const rule = proxy.fail({ ...only, times: 99, action: azureError(403, 'AuthorizationPermissionMismatch') });
     await expect(run()).rejects.toMatchObject({ code: 'store-denied', hint: expect.stringContaining('Storage Blob Data Contributor') });
-    expect(rule.hits).toBeLessThanOrEqual(inFlight);
+    // A denied read looks for the blob in a listing, which this rule matches too.
+    const listings = name === 'Get Blob' ? 1 : 0;
+    expect(rule.hits).toBeLessThanOrEqual(inFlight + listings);
   });
 
   test('a permanent outage causes an error that reports the number of attempts', async () => {
