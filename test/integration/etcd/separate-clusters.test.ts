@@ -89,7 +89,7 @@ test.each(minorsUnderTest())(
     for (const endpoint of endpoints) expect(status.stdout).toContain(endpoint);
     expect(status).toMatchObject({
       code: 1,
-      stdout: expect.stringMatching(/separate clusters.*\nhint: specify members of only one cluster/) as string,
+      stdout: expect.stringMatching(/separate clusters.*\n +next: specify members of only one cluster/) as string,
     });
     // The detection wrote no key.
     for (const endpoint of endpoints) {
