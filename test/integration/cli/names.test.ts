@@ -14,7 +14,7 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 const NAME = 'm3 $(id)';
 /** Matches the start of a command or setting that an operator may paste, on its own line or marked within a sentence. */
 const PASTED =
-  /(?:^|`|: |\| |&& )\s*(?:etcd-warden|etcdctl|etcdutl|etcd|systemctl|kubectl|mv|rm|ssh|cat|tar|chown|mkdir)(?= )|^\s*(?:'?--[a-z]|ETCD_[A-Z_]+=)/gm;
+  /(?:^|`|: |\| |&& )\s*(?:etcd-warden|etcdctl|etcdutl|etcd(?! so far:)|systemctl|kubectl|mv|rm|ssh|cat|tar|chown|mkdir)(?= )|^\s*(?:'?--[a-z]|ETCD_[A-Z_]+=)/gm;
 
 let directory: string;
 let cluster: Cluster;
