@@ -53,7 +53,7 @@ async function restore(
   return {
     answer,
     async start(auth = false) {
-      expect(answer).toMatchObject({ code: 0 });
+      expect(answer.code, answer.stdout + answer.stderr).toBe(0);
       const { token } = answer.json<{ token: string }>();
       return startRestored({ minor, sites, token, ...(auth ? { auth: { user: 'root', password: 'root' } } : {}) });
     },
