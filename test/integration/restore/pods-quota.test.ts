@@ -11,6 +11,8 @@ import type { Member } from '../../support/etcd/member.ts';
 import { acceptsPuts } from '../../support/maintenance/maintenance.ts';
 
 const QUOTA = 8 << 20;
+/** The leader counts up to 6 % of the quota in pages that are about to be freed. The data must still exceed 80 %. */
+const FULL = 0.9;
 const LATE_MS = 10_000;
 const { signal } = new AbortController();
 
@@ -61,7 +63,7 @@ async function expectRoom(cluster: Cluster): Promise<void> {
 }
 
 test('a member that restarts after it was verified gets room too, and nobody is paused while it is down', async () => {
-  const { cluster, follower, check } = await rebuilt(0.85);
+  const { cluster, follower, check } = await rebuilt(FULL);
   const events: string[] = [];
   let killed: Promise<void> | undefined;
   let restarted: Promise<void> | undefined;
@@ -78,7 +80,7 @@ test('a member that restarts after it was verified gets room too, and nobody is 
 });
 
 test('NOSPACE that a client has raised before the check is disarmed, and the history of its writes stays', async () => {
-  const { cluster, follower, check } = await rebuilt(0.85);
+  const { cluster, follower, check } = await rebuilt(FULL);
   const restored = await cluster.revision();
   for (const value of ['1', '2']) await cluster.etcdctl(['put', 'later', value]);
   await raiseNoSpace(cluster, follower);
@@ -90,7 +92,7 @@ test('NOSPACE that a client has raised before the check is disarmed, and the his
 });
 
 test('with compaction off, the restored history stays', async () => {
-  const { cluster, checkWith } = await rebuilt(0.85);
+  const { cluster, checkWith } = await rebuilt(FULL);
   const restored = await cluster.revision();
   await checkWith({ compaction: 'off' });
   expect(await cluster.etcdctl(['get', '/churn/0', '--keys-only', '--rev', String(restored - 1n)])).toContain('/churn/0');
@@ -115,7 +117,7 @@ test('a database that the history of new writes fills gets a warning, and keeps 
 
 describe.concurrent('a member that stays down', () => {
   test('is named if its database fills the quota, and the others get room', async ({ onTestFinished }) => {
-    const { leader, follower, check } = await rebuilt(0.85, onTestFinished);
+    const { leader, follower, check } = await rebuilt(FULL, onTestFinished);
     await follower.kill();
     const notes = await check(undefined, LATE_MS);
     expect(notes.at(-1)).toEqual({ warning: expect.stringMatching(`^the database of ${follower.name} still fills the quota`) });
