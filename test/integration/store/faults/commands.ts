@@ -150,8 +150,9 @@ export const COMMANDS = {
     hasSucceeded: creates('copy/main'),
   },
   'copy --missing': {
-    codes: { away: 3, unwritable: 0 },
-    names: READS.names,
+    // The other store has every backup, but lacks a part of the record of runs.
+    codes: WRITES.codes,
+    names: WRITES.names,
     args: ({ directory }) => ['copy', '--missing', '--from', 'disk', '--to', 'other', '--to', join(directory, 'copy')],
     hasSucceeded: creates('copy/main'),
   },
