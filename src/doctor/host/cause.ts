@@ -133,10 +133,10 @@ const superseded: Rule = ({ instance: { identity }, peers: { successor, others }
   return { code: 'other-cluster', message, steps, isDataGone: true };
 };
 
-const diskHangs: Rule = ({ instance: { effective }, disk }) => {
+const diskHangs: Rule = ({ instance: { label, effective }, disk }) => {
   if (disk !== 'hangs') return undefined;
   const step = manualStep('check the disk with `dmesg`, and reconnect it or reboot this host');
-  return { code: 'disk-errors', message: `the disk of ${effective.dataDir} does not respond`, steps: [step] };
+  return { code: 'disk-errors', message: `the disk of ${effective.dataDir ?? label} does not respond`, steps: [step] };
 };
 
 const OBSTACLE_CODES: Partial<Record<StartObstacleCode, FindingCode>> = {
@@ -266,8 +266,8 @@ const dataGone: Rule = (facts) => {
     isDataGone: true,
   });
   // A member that was added starts empty.
-  if (isEmpty(facts) && peers.knowMember !== false) {
-    const message = `the data directory ${instance.effective.dataDir} ${disk?.exists === true ? 'has no data' : 'does not exist'}`;
+  if (disk !== undefined && isEmpty(facts) && peers.knowMember !== false) {
+    const message = `the data directory ${disk.dataDir} ${disk.exists ? 'has no data' : 'does not exist'}`;
     return gone('data-missing', message, [...(peers.knowMember === true ? [] : [firstStartStep(facts)]), FIND_DATA]);
   }
   // The log may be about data that was replaced since.

@@ -84,8 +84,14 @@ async function gatherHostFacts(instance: EtcdInstance, options: PeerOptions, cal
     const { platform, unit, next, effective } = instance;
     const database = attempt('the member list', effective.readAt && readDatabaseFacts(effective.readAt.dataDir, signal));
     const members = database.then((found) => readMembers(instance, found, signal));
-    const disk = attempt('the data directory', effective.readAt && readDisk(effective.readAt, database, signal));
+    const readDiskAt = (paths: DataPaths | undefined) => attempt('the data directory', paths && readDisk(paths, database, signal));
+    const diskAsFound = readDiskAt(effective.readAt);
     const observed = attempt('the process', observeProcess(instance, signal));
+    // The paths of a process lead through /proc. Once it has exited, they look like lost data.
+    const disk = observed.then((seen) => {
+      const hasExited = instance.pid !== undefined && seen !== undefined && seen.process === undefined;
+      return hasExited ? readDiskAt(next?.readAt) : diskAsFound;
+    });
     const [hold, unitState, pod, start, peers = NO_PEERS, log, isHostView] = await Promise.all([
       findHold(instance),
       attempt('the unit', platform === 'systemd' ? readUnitState(unit!, signal) : undefined),
@@ -98,7 +104,7 @@ async function gatherHostFacts(instance: EtcdInstance, options: PeerOptions, cal
       // The log comes last, so that it has the exit of a process that was just seen.
       attempt(
         'its log',
-        Promise.all([observed, disk]).then(() => readLastRun(instance, signal)),
+        disk.then(() => readLastRun(instance, signal)),
       ),
       sharesMountsWithInit(),
     ]);
