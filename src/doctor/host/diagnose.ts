@@ -84,13 +84,11 @@ async function gatherHostFacts(instance: EtcdInstance, options: PeerOptions, cal
     const { platform, unit, next, effective } = instance;
     const database = attempt('the member list', effective.readAt && readDatabaseFacts(effective.readAt.dataDir, signal));
     const members = database.then((found) => readMembers(instance, found, signal));
-    const readDiskAt = (paths: DataPaths | undefined) => attempt('the data directory', paths && readDisk(paths, database, signal));
-    const diskAsFound = readDiskAt(effective.readAt);
+    const diskAsFound = attempt('the data directory', effective.readAt && readDisk(effective.readAt, database, signal));
     const observed = attempt('the process', observeProcess(instance, signal));
-    // The paths of a process lead through /proc. Once it has exited, they look like lost data.
     const disk = observed.then((seen) => {
       const hasExited = instance.pid !== undefined && seen !== undefined && seen.process === undefined;
-      return hasExited ? readDiskAt(next?.readAt) : diskAsFound;
+      return hasExited ? attempt('the data directory', readDiskAfterExit(instance, database, signal)) : diskAsFound;
     });
     const [hold, unitState, pod, start, peers = NO_PEERS, log, isHostView] = await Promise.all([
       findHold(instance),
@@ -187,6 +185,21 @@ async function readDisk(paths: DataPaths, database: Promise<DatabaseFacts | unde
   if (changedMs instanceof Error && !isErrno(changedMs, 'ENOENT')) throw changedMs;
   const [data, lock] = await Promise.all([inspectDataDir(paths, signal), findLockHolder([join(member, 'snap'), walDirectoryOf(paths)])]);
   return { ...data, lock, changedMs: changedMs instanceof Error ? 0 : changedMs, release: (await database)?.release };
+}
+
+/**
+ * The paths of a process lead through /proc, and look like lost data once it has exited.
+ * @returns undefined if this host has no other path to the data
+ */
+async function readDiskAfterExit(
+  { next, effective: { dataDir, walDir } }: EtcdInstance,
+  database: Promise<DatabaseFacts | undefined>,
+  signal: AbortSignal,
+): Promise<HostFacts['disk']> {
+  const paths = next?.readAt ?? (dataDir === undefined ? undefined : { dataDir, walDir });
+  const disk = paths && (await readDisk(paths, database, signal));
+  // In a restart loop, the next process of this member can already hold the lock.
+  return typeof disk === 'object' ? { ...disk, lock: undefined } : disk;
 }
 
 /** @returns undefined if no log was found, or if etcd logs to a file that cannot be read */
