@@ -6,7 +6,8 @@ import { useCluster } from '../support/nodes/shared.ts';
 import { HOME } from '../support/nodes/shell.ts';
 
 const MANIFEST = '/etc/kubernetes/manifests/etcd.yaml';
-const PID = `$(grep -lsax etcd /proc/[0-9]*/comm | cut -d/ -f3)`;
+/** grep exits with 2 if any process ends while it reads. */
+const PID = `$(grep -lsax etcd /proc/[0-9]*/comm | cut -d/ -f3 || true)`;
 const KILL = `pid=${PID}; kill -KILL $pid; while [ -e /proc/$pid ]; do sleep 0.1; done`;
 const untilLogged = (text: string): string => `until grep -qsr '${text}' /var/log/pods/kube-system_etcd-*; do sleep 0.5; done; sleep 1`;
 const edit = (expression: string): string => `sed -E '${expression}' ${MANIFEST} >${HOME}/new.yaml; mv ${HOME}/new.yaml ${MANIFEST}`;

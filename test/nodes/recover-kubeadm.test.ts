@@ -39,7 +39,7 @@ describe('recover on kubeadm', { timeout: 1_200_000 }, () => {
     await n1.sh(`etcd-warden backup --to '${address}'`, { env });
   });
 
-  const pidOfPod = (): Promise<string> => n1.sh(`grep -lsazx '8640[0]' /proc/[0-9]*/cmdline`);
+  const pidOfPod = (): Promise<string> => n1.sh(`(grep -lsazx '8640[0]' /proc/[0-9]*/cmdline || true) | grep .`);
 
   test('a clone for staging supersedes nothing', async () => {
     await cluster.workstation.sh(['etcd-warden', 'restore', '--latest', ...FROM, '--data-dir', '/srv/staging'], { env });
